@@ -6,7 +6,7 @@ pass_file() {
 	local commit
 	[ "$1" != tools ] && [ "$1" != services ] || return 0
 	commit=$(git rev-parse HEAD 2>/dev/null) && [ -z "$(git status --porcelain)" ] || return 0
-	[ -z "$(compgen -e | sed -nE '/^HOLDFAST_(CI_CACHE|TEST_WAIT)$/d; /^(BUGS$|FUZZ|RATE$|REPEAT_|HOLDFAST_)/p')" ] || return 0
+	[ -z "$(compgen -e | sed -nE '/^HOLDFAST_(CI_CACHE|TEST_WAIT|TEST_FULL)$/d; /^(BUGS$|FUZZ|RATE$|REPEAT_|HOLDFAST_)/p')" ] || return 0
 	[[ ! " ${GOFLAGS:-}" =~ \ -(run|skip|short) ]] || return 0
 	echo "$HOLDFAST_CI_CACHE/passed/$commit/$1-${SEED:-1}"
 }

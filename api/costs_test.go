@@ -70,10 +70,12 @@ func (m *meteredNode) measure(idioms []idiom) string {
 // The manual's page of store operations is generated from these tables.
 func TestStoreOperations(t *testing.T) {
 	slowtest.Skip(t)
+	sample := slowtest.Every(4)
 	for part, measure := range map[string]func(*testing.T) string{
 		"routes": routeCosts, "entities": entityCosts, "reactions": reactionCosts, "workflows": workflowCosts,
 	} {
 		t.Run(part, func(t *testing.T) {
+			sample.Select(t)
 			if table := measure(t); !t.Failed() {
 				pagetest.Keep(t, "..", "reference/storage.md", part, table, *update)
 			}

@@ -68,7 +68,7 @@ func (p *chat) talk(ctx context.Context, c *holdfasttest.Cluster, room string, f
 func TestFollowersGetEventsOnceUnderFaults(t *testing.T) {
 	slowtest.Skip(t)
 	p := newChat()
-	p.Runs = 2
+	p.Runs = slowtest.Size(1, 2)
 	holdfasttest.Run(t, p.Config, func(c *holdfasttest.Cluster) {
 		const lines = 300
 		var lineFollowers, countFollowers []*holdfasttest.Follower
@@ -161,7 +161,7 @@ func TestFeedPollsWithoutNotifications(t *testing.T) {
 }
 
 func TestStreamEndsWhenRightsAreRevoked(t *testing.T) {
-	slowtest.Skip(t)
+	slowtest.Long(t)
 	p := newChat()
 	p.Nodes = 2
 	holdfasttest.Run(t, p.Config, func(c *holdfasttest.Cluster) {
@@ -181,7 +181,7 @@ func TestStreamEndsWhenRightsAreRevoked(t *testing.T) {
 }
 
 func TestStalledClientIsDisconnected(t *testing.T) {
-	slowtest.Skip(t)
+	slowtest.Long(t)
 	p := newChat()
 	p.Nodes = 2
 	holdfasttest.Run(t, p.Config, func(c *holdfasttest.Cluster) {

@@ -108,7 +108,7 @@ func (c *keyClients) use(hours int, nodes ...keyNode) {
 // Mux.ScopedCommandIDs are mixed.
 func TestRetryWhileOptionChanges(t *testing.T) {
 	slowtest.Skip(t)
-	for seed := range uint64(4) {
+	for seed := range uint64(slowtest.Size(1, 4)) {
 		synctest.Test(t, func(t *testing.T) {
 			store, c := memory.New(), &keyClients{t: t, rnd: rand.New(rand.NewPCG(seed, 0))}
 			if seed%2 == 0 { // an update that also sets the option, its rollback, and a second update

@@ -212,7 +212,7 @@ func TestKeysOnFailingCluster(t *testing.T) {
 		})
 		return m
 	}
-	holdfasttest.Run(t, holdfasttest.Config{Runs: 2, Entities: []sharding.Entity{tallies}, Handler: handler}, func(c *holdfasttest.Cluster) {
+	holdfasttest.Run(t, holdfasttest.Config{Runs: slowtest.Size(1, 2), Entities: []sharding.Entity{tallies}, Handler: handler}, func(c *holdfasttest.Cluster) {
 		const rounds = 25
 		users := []string{"anna", "ben", "carl"}
 		done := make(chan struct{}, len(users))

@@ -182,6 +182,7 @@ func (s *couriers) routes(n *holdfast.Node) *api.Mux {
 // Only one of the three nodes has routes, so the others learn of the tenant from the calls.
 func TestTenantHoldsInEveryPlace(t *testing.T) {
 	slowtest.Skip(t)
+	sample := slowtest.Every(2)
 	places := [][2]string{
 		{"desks", "handler"},
 		{"desks", "handler with another context"},
@@ -213,6 +214,7 @@ func TestTenantHoldsInEveryPlace(t *testing.T) {
 	}
 	for _, strict := range []bool{false, true} {
 		t.Run(fmt.Sprint("strict=", strict), func(t *testing.T) {
+			sample.Select(t)
 			s := newCouriers()
 			configure := func(_ int, c *holdfast.Config) { c.StrictTenants = strict }
 			holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Entities: s.entities, Configure: configure}, func(c *holdfasttest.Cluster) {

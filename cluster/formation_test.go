@@ -37,7 +37,7 @@ func formationRuns() int {
 	if n, err := strconv.Atoi(os.Getenv("HOLDFAST_FORMATION_RUNS")); err == nil {
 		return n
 	}
-	return 5
+	return slowtest.Size(1, 5)
 }
 
 // formation is one simultaneous start of all nodes. It runs the real bootstrap and the real cluster

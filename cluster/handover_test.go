@@ -45,6 +45,7 @@ func TestDeathDuringLeadershipTransferIsCommittedAfterIt(t *testing.T) {
 
 func TestLeavingLeaderExitsWhenSuccessorIsLost(t *testing.T) {
 	slowtest.Skip(t)
+	sample := slowtest.Every(3)
 	for name, lose := range map[string]func(r *rig, l, next *node){
 		"killed":            func(_ *rig, _, next *node) { next.kill() },
 		"frozen":            func(r *rig, _, next *node) { r.net.Hang(next.self) },
@@ -53,6 +54,7 @@ func TestLeavingLeaderExitsWhenSuccessorIsLost(t *testing.T) {
 		"cannot be reached": func(r *rig, l, next *node) { r.net.CutOneWay(l.self, next.self) },
 	} {
 		t.Run(name, func(t *testing.T) {
+			sample.Select(t)
 			inBubble(t, func(t *testing.T, r *rig) {
 				nodes := r.form(5)
 				l := leader(nodes...)

@@ -113,7 +113,7 @@ func TestMeterAllocatesNothingForIdleShards(t *testing.T) {
 
 // Hot shards are spread over the members by measured load, and then stay with their owners.
 func TestHotShardsAreSpreadByMeasuredLoad(t *testing.T) {
-	slowtest.Skip(t)
+	slowtest.Long(t)
 	inBubble(t, func(t *testing.T, r *rig) {
 		var mu sync.Mutex // guards the counts
 		var nodes []*node

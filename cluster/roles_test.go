@@ -4,6 +4,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
 // formTiers forms a cluster without a store from five front ends, and adds three back ends. These take the votes of
@@ -37,7 +39,7 @@ func TestFormerVotersFetchVoters(t *testing.T) {
 
 // A former voter must not conclude from its outdated configuration that the quorum is lost.
 func TestFormerVoterSurvivesCrashes(t *testing.T) {
-	for survivor := 2; survivor < 5; survivor++ {
+	for survivor := 2; survivor < slowtest.Size(3, 5); survivor++ {
 		inBubble(t, func(t *testing.T, r *rig) {
 			front, back := r.formTiers()
 			n := front[survivor]

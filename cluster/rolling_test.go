@@ -219,7 +219,7 @@ func countRuns(svg string) int {
 
 // A canary, or a rollout that was undone, leaves members with different versions permanently.
 func TestLastingVersionMixIsRebalanced(t *testing.T) {
-	slowtest.Skip(t)
+	slowtest.Long(t)
 	for added, within := range map[int]time.Duration{1: stallAfter, 2: abandonAfter} {
 		inBubble(t, func(t *testing.T, r *rig) {
 			r.change = func(c *Config) {

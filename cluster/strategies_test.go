@@ -60,6 +60,7 @@ func (r *rig) judge(s sbr.Strategy, members []member.Member, voters []member.Nod
 
 func TestStrategiesDecideWhichSideSurvives(t *testing.T) {
 	slowtest.Skip(t)
+	sample := slowtest.Every(4)
 	db := func(nodes ...int) func(int, *Config) {
 		return func(i int, c *Config) {
 			for _, n := range nodes {
@@ -96,6 +97,7 @@ func TestStrategiesDecideWhichSideSurvives(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
+			sample.Select(t)
 			inBubble(t, func(t *testing.T, r *rig) {
 				i := 0
 				r.change = func(c *Config) {

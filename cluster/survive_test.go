@@ -143,8 +143,10 @@ var fewerThanHalf = []struct {
 // survive runs a test for each case of fewerThanHalf, with the nodes that are to die and the others.
 func survive(t *testing.T, test func(t *testing.T, r *rig, gone, survivors []*node)) {
 	t.Helper()
+	sample := slowtest.Every(3)
 	for _, tt := range fewerThanHalf {
 		t.Run(fmt.Sprintf("of %d, %v are left", tt.of, tt.left), func(t *testing.T) {
+			sample.Select(t)
 			inBubble(t, func(t *testing.T, r *rig) {
 				nodes := r.form(tt.of)
 				survivors := pick(nodes, tt.left)

@@ -113,6 +113,7 @@ func TestAddedVoterLearnsOfPromotion(t *testing.T) {
 // nodes. A side lists its nodes by number; dead ones are killed.
 func TestPartitionEndsAsSimulated(t *testing.T) {
 	slowtest.Skip(t)
+	sample := slowtest.Every(5)
 	for _, tt := range []struct {
 		nodes     int
 		partition string
@@ -129,6 +130,7 @@ func TestPartitionEndsAsSimulated(t *testing.T) {
 		{4, "1|2|3,4", ""},            // of three
 	} {
 		t.Run(fmt.Sprintf("%d nodes, %s", tt.nodes, tt.partition), func(t *testing.T) {
+			sample.Select(t)
 			inBubble(t, func(t *testing.T, r *rig) {
 				nodes := r.form(tt.nodes)
 				sim := simulate(t, nodes, tt.partition)

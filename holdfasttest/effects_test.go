@@ -134,7 +134,7 @@ func (b *bill) model() (paid map[string]bool, succeeds bool) {
 func TestNestedPaymentsRunOnceUnderFaults(t *testing.T) {
 	slowtest.Skip(t)
 	p := newPayers()
-	holdfasttest.Run(t, holdfasttest.Config{Runs: 5, Entities: p.entities}, func(c *holdfasttest.Cluster) {
+	holdfasttest.Run(t, holdfasttest.Config{Runs: slowtest.Size(1, 5), Entities: p.entities}, func(c *holdfasttest.Cluster) {
 		var mu sync.Mutex
 		var bills []*bill
 		ask := func(ctx context.Context, b *bill, limit time.Duration) {

@@ -9,7 +9,7 @@ import (
 )
 
 func TestFailedReplacePrintsErrorOnce(t *testing.T) {
-	slowtest.Skip(t)
+	slowtest.Long(t)
 	v1, _ := counters()
 	v2, _ := counters()
 	v2.Role = "other"

@@ -24,7 +24,7 @@ func counters() (*persistence.Type[int, int], sharding.Method[int, int]) {
 func TestCorrectProgramPasses(t *testing.T) {
 	slowtest.Skip(t)
 	typ, add := counters()
-	Run(t, Config{Runs: 3, Entities: []sharding.Entity{typ}}, func(c *Cluster) {
+	Run(t, Config{Runs: slowtest.Size(1, 3), Entities: []sharding.Entity{typ}}, func(c *Cluster) {
 		for n := range 5 {
 			c.Go(func(ctx context.Context) {
 				for i := range 40 {

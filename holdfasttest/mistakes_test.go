@@ -32,6 +32,7 @@ func soundRuns() uint64 {
 
 func TestTypicalMistakesAreFound(t *testing.T) {
 	slowtest.Skip(t)
+	sample := slowtest.Every(5)
 	defer debug.SetGCPercent(debug.SetGCPercent(gcPercent)) // as Run does
 	for _, tt := range []struct {
 		name string
@@ -47,6 +48,7 @@ func TestTypicalMistakesAreFound(t *testing.T) {
 		{"a reminder that is not taken away", invoices, 1},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
+			sample.Select(t)
 			run := func(seed uint64, mistake bool) string {
 				entities, f := tt.program(mistake)
 				return runOnce(t, Config{Entities: entities}.withDefaults(), seed, f)

@@ -78,7 +78,7 @@ func keyedRoute(m *api.Mux, path string, method sharding.Method[int, int]) sende
 // Requests that need multiple store operations are rejected before the first one, so the store
 // spends its time on requests that complete. Another entity type is served during the overload.
 func TestOverloadByRequestsWithMultipleSteps(t *testing.T) {
-	slowtest.Skip(t)
+	slowtest.Long(t)
 	t.Parallel()
 	const operations = 120 // per second
 	carts, addToCart := counterType("cart")
@@ -140,7 +140,7 @@ func TestOverloadByRequestsWithMultipleSteps(t *testing.T) {
 }
 
 func TestKeyedFloodDoesNotStarveOtherRoutes(t *testing.T) {
-	slowtest.Skip(t)
+	slowtest.Long(t)
 	t.Parallel()
 	carts, addToCart := counterType("cart")
 	items, addToItem := counterType("item")

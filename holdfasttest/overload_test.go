@@ -52,6 +52,7 @@ func offer(c *holdfasttest.Cluster, perSecond int, d time.Duration, request func
 func TestOverload(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
+	sample := slowtest.Every(3)
 	counters := persistence.NewState[int]("counter")
 	counters.PassivateAfter = time.Hour
 	add := persistence.Update(counters, "add", func(n, d int) (int, error) { return n + d, nil }, func(n int) int { return n })
@@ -82,6 +83,7 @@ func TestOverload(t *testing.T) {
 		}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
+			sample.Select(t)
 			t.Parallel()
 			holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 2, Entities: []sharding.Entity{counters, printers}}, func(c *holdfasttest.Cluster) {
 				time.Sleep(20 * time.Second) // entities that move must be loaded again
@@ -121,6 +123,7 @@ func TestOverload(t *testing.T) {
 // Protection also starts if calls have long deadlines, or if the load is so close to capacity
 // that most calls are lost while they run rather than while they wait.
 func TestOverloadWithDeadlines(t *testing.T) {
+	sample := slowtest.Every(3)
 	if testing.Short() {
 		t.Skip("makes thousands of calls")
 	}
@@ -149,6 +152,7 @@ func TestOverloadWithDeadlines(t *testing.T) {
 		{"slightly too many calls to one entity", printPage, 1, 1.08, 2 * time.Second, 40 * time.Second, 90},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
+			sample.Select(t)
 			t.Parallel()
 			holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 2, Entities: []sharding.Entity{counters, printers}}, func(c *holdfasttest.Cluster) {
 				time.Sleep(20 * time.Second) // the shards are balanced by then

@@ -17,6 +17,7 @@ import (
 // Load moves in-memory entities only if they keep their state, or if their type asks for it.
 func TestSkewedLoadOfInMemoryType(t *testing.T) {
 	slowtest.Skip(t)
+	sample := slowtest.Every(3)
 	for name, tc := range map[string]struct {
 		settings sharding.Settings
 		moves    bool
@@ -26,6 +27,7 @@ func TestSkewedLoadOfInMemoryType(t *testing.T) {
 		"transfer": {sharding.Settings{Handoff: sharding.HandoffTransfer}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
+			sample.Select(t)
 			rooms := sharding.NewType[int]("room")
 			rooms.Settings = tc.settings
 			enter := sharding.Handle(rooms, "enter", func(guests *int, n int) (int, error) { *guests += n; return *guests, nil })

@@ -139,7 +139,7 @@ func TestQueuedCommandsShareOneWrite(t *testing.T) {
 // whether the store takes what it gets.
 func TestBatchEqualsSequentialCommands(t *testing.T) {
 	slowtest.Skip(t)
-	for seed := range uint64(100) {
+	for seed := range uint64(slowtest.Size(25, 100)) {
 		synctest.Test(t, func(t *testing.T) {
 			rnd := rand.New(rand.NewPCG(seed, 0))
 			b, store, plain := oneShardBank(), &held{Journal: memory.New()}, memory.New()

@@ -130,7 +130,7 @@ func TestFailingReminderDoesNotDelayOthers(t *testing.T) {
 }
 
 func TestOverloadDelaysAllShardsEqually(t *testing.T) {
-	slowtest.Skip(t)
+	slowtest.Long(t)
 	synctest.Test(t, func(t *testing.T) {
 		a := newAgenda(20, 0, func(context.Context, string) (time.Time, error) {
 			shardtest.Elapse(200 * time.Millisecond)

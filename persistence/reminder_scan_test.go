@@ -121,6 +121,7 @@ func (d *deployment) setHosts(hosts map[string]string) {
 
 func TestReminderScanRunsOnlyAfterChange(t *testing.T) {
 	slowtest.Skip(t)
+	sample := slowtest.Every(3)
 	for name, test := range map[string]struct {
 		before, after string
 		// rollback: a release that does not update the state of the scan has run in between.
@@ -134,6 +135,7 @@ func TestReminderScanRunsOnlyAfterChange(t *testing.T) {
 		"rollback":        {before: "1", after: "1", rollback: true, scans: 1},
 	} {
 		t.Run(name, func(t *testing.T) {
+			sample.Select(t)
 			synctest.Test(t, func(t *testing.T) {
 				d, a := deploy(t, test.before)
 				pass(3 * time.Minute)

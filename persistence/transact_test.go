@@ -303,7 +303,7 @@ func TestTransactUnderFaults(t *testing.T) {
 	slowtest.Skip(t)
 	b := newBooks()
 	persistence.Busy(b.ledgers, func(id string) bool { return id == "0" })
-	holdfasttest.Run(t, holdfasttest.Config{Runs: 3, Entities: b.all}, func(c *holdfasttest.Cluster) {
+	holdfasttest.Run(t, holdfasttest.Config{Runs: slowtest.Size(1, 3), Entities: b.all}, func(c *holdfasttest.Cluster) {
 		b.open(c)
 		var mu sync.Mutex
 		var splits []*split

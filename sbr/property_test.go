@@ -109,7 +109,7 @@ func TestAtMostOneSideSurvivesAnyPartition(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 2))
 	statuses := []member.Status{member.Up, member.Up, member.Up, member.Joining, member.Leaving, member.Exiting, member.Down}
 	checked := 0
-	for n := 1; n <= mostMembers; n++ {
+	for n := 1; n <= slowtest.Size(mostMembers-1, mostMembers); n++ {
 		partitions(n, func(side []int) {
 			for round := range 2 {
 				members := crew(n, func(int) (member.Status, []string) {
@@ -272,7 +272,7 @@ func TestAtMostOneSideMayContinue(t *testing.T) {
 	slowtest.Skip(t)
 	rnd := rand.New(rand.NewPCG(7, 8))
 	verdicts := make(map[Verdict]int)
-	for n := 1; n <= mostMembers; n++ {
+	for n := 1; n <= slowtest.Size(mostMembers-1, mostMembers); n++ {
 		partitions(n, func(side []int) {
 			for range 2 {
 				members := crew(n, func(int) (member.Status, []string) { return member.Up, [][]string{nil, {"r"}}[rnd.IntN(2)] })

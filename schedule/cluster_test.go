@@ -55,7 +55,7 @@ func wantMinutes(c *holdfasttest.Cluster, want ...int) {
 
 func TestOccurrencesUnderFaults(t *testing.T) {
 	slowtest.Skip(t)
-	holdfasttest.Run(t, holdfasttest.Config{Runs: 2, Entities: []sharding.Entity{logs, logging("1-2 * * * *")}}, func(c *holdfasttest.Cluster) {
+	holdfasttest.Run(t, holdfasttest.Config{Runs: slowtest.Size(1, 2), Entities: []sharding.Entity{logs, logging("1-2 * * * *")}}, func(c *holdfasttest.Cluster) {
 		until(65 * time.Second)
 		for i := range 3 { // one of them is running the function
 			c.Kill(i)

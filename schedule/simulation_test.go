@@ -33,8 +33,10 @@ import (
 // The seed determines the operations and the behavior of the functions, but not the order of goroutines.
 func TestSimulatedOperations(t *testing.T) {
 	slowtest.Skip(t)
+	sample := slowtest.Every(4)
 	for seed := range uint64(12) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			sample.Select(t)
 			synctest.Test(t, func(t *testing.T) { newSimulation(t, seed).run() })
 		})
 	}

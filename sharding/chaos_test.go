@@ -18,7 +18,7 @@ import (
 // call. Replay one seed with -run 'RandomFaults/seed_7$'.
 func TestOrderAndErrorsUnderRandomFaults(t *testing.T) {
 	slowtest.Skip(t)
-	for seed := range uint64(6) {
+	for seed := range uint64(slowtest.Size(2, 6)) {
 		subtest(t, fmt.Sprintf("seed %d", seed), func(t *testing.T) { chaos(t, seed) })
 	}
 }

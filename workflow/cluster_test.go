@@ -36,7 +36,7 @@ func TestWorkflowsSurviveClusterFaults(t *testing.T) {
 	})
 	accounts := *accounts // with the shards of this test
 	accounts.Shards = 0
-	holdfasttest.Run(t, holdfasttest.Config{Runs: 3, Entities: []sharding.Entity{&accounts, careful}}, func(c *holdfasttest.Cluster) {
+	holdfasttest.Run(t, holdfasttest.Config{Runs: slowtest.Size(1, 3), Entities: []sharding.Entity{&accounts, careful}}, func(c *holdfasttest.Cluster) {
 		insist := func(ctx context.Context, what string, f func(ctx context.Context) error) {
 			for ctx.Err() == nil {
 				try, cancel := context.WithTimeout(ctx, 20*time.Second)

@@ -141,7 +141,7 @@ func TestDeadlineExcludesQueue(t *testing.T) {
 
 // The wait outside a full queue does not count toward Settings.Deadline either.
 func TestDeadlineExcludesFullQueue(t *testing.T) {
-	slowtest.Skip(t)
+	slowtest.Long(t)
 	bubble(t, func(t *testing.T) {
 		limit := workflow.NewLimit("slots", func(string) int { return 0 })
 		r := newResidents(func(ctx context.Context, w *workflow.Run, i int) (int, error) {

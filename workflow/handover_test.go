@@ -422,7 +422,7 @@ func TestHandedOverStepsUnderFaults(t *testing.T) {
 		return results, nil
 	})
 	runs, blocked := 0, 0
-	holdfasttest.Run(t, holdfasttest.Config{Runs: 2, Entities: []sharding.Entity{f}}, func(c *holdfasttest.Cluster) {
+	holdfasttest.Run(t, holdfasttest.Config{Runs: slowtest.Size(1, 2), Entities: []sharding.Entity{f}}, func(c *holdfasttest.Cluster) {
 		mu.Lock()
 		all, runs = map[string][]context.Context{}, runs+1
 		mu.Unlock()

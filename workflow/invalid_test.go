@@ -141,7 +141,7 @@ func TestBadRequestsAreRefused(t *testing.T) {
 
 // A shard has room for 10,000 unfinished workflows.
 func TestStartFloodIsLimitedAndIsolated(t *testing.T) {
-	slowtest.Skip(t)
+	slowtest.Long(t)
 	bubble(t, func(t *testing.T) {
 		const starts, room = 12_000, 10_000
 		f := newType("sleeper", func(ctx context.Context, w *workflow.Run, _ int) (int, error) { return 1, w.Sleep(ctx, 24*time.Hour) })

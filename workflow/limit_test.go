@@ -190,7 +190,7 @@ func TestLimitHoldsUnderFaults(t *testing.T) {
 	const size = 3
 	f := newRenderFarm(size, workflow.GiveUpAfter(100))
 	config := f.config(3)
-	config.Runs = 2
+	config.Runs = slowtest.Size(1, 2)
 	holdfasttest.Run(t, config, func(c *holdfasttest.Cluster) {
 		var ids []string
 		for i := range 18 {

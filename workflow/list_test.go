@@ -174,7 +174,7 @@ func TestRejectedStartChangesNothing(t *testing.T) {
 // TestListMatchesWorkflowStates compares the nodes' listings with the states that the workflows report, while workflows
 // start, sleep, fail, block and finish, and their shards move.
 func TestListMatchesWorkflowStates(t *testing.T) {
-	slowtest.Skip(t)
+	slowtest.Long(t)
 	seen := map[workflow.Stage]bool{}
 	for seed := range uint64(2) {
 		bubble(t, func(t *testing.T) { compareLists(t, seed, seen) })

@@ -40,7 +40,7 @@ func forEachSeed(t *testing.T, simulate func(*testing.T, uint64)) {
 		return otherwise
 	}
 	first := setting("HOLDFAST_TEST_SEED", setting("HOLDFAST_FIRST_SEED", 1))
-	for i := range setting("HOLDFAST_SIM_HISTORIES", 6) {
+	for i := range setting("HOLDFAST_SIM_HISTORIES", uint64(slowtest.Size(1, 6))) {
 		t.Run(fmt.Sprint(first+i), func(t *testing.T) { simulate(t, first+i) })
 	}
 }

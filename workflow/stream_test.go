@@ -103,7 +103,7 @@ func TestStreamSurvivesUpdate(t *testing.T) {
 func TestStreamUnderFaults(t *testing.T) {
 	slowtest.Skip(t)
 	builds := newBuilds()
-	holdfasttest.Run(t, holdfasttest.Config{Runs: 3, Entities: []sharding.Entity{builds}}, func(c *holdfasttest.Cluster) {
+	holdfasttest.Run(t, holdfasttest.Config{Runs: slowtest.Size(1, 3), Entities: []sharding.Entity{builds}}, func(c *holdfasttest.Cluster) {
 		for i := range 8 {
 			id, lines := fmt.Sprint(i), 10+7*i
 			if err := builds.Start(c.Context(), c, id, lines); err != nil {
@@ -255,7 +255,7 @@ func (c bytesCodec) Unmarshal(data []byte, v any) error {
 
 // All workflow types of a node share its memory. Finished output makes room for new output.
 func TestStreamMemoryIsLimited(t *testing.T) {
-	slowtest.Skip(t)
+	slowtest.Long(t)
 	const size = 255 << 10
 	line := strings.Repeat("x", size)
 	flood := func(ctx context.Context, w *workflow.Run, lines int) (string, error) {

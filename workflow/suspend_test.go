@@ -322,7 +322,7 @@ func TestResumptionUnderPressure(t *testing.T) {
 
 // Retries are paced only after pressure, and only while they fail.
 func TestRetryPacing(t *testing.T) {
-	slowtest.Skip(t)
+	slowtest.Long(t)
 	bubble(t, func(t *testing.T) {
 		const n = 2200
 		var calls atomic.Int64
@@ -359,7 +359,7 @@ func TestRetryPacing(t *testing.T) {
 
 // The former owner of moved workflows must not spend its limited retries on them.
 func TestRetryPacingAfterMove(t *testing.T) {
-	slowtest.Skip(t)
+	slowtest.Long(t)
 	bubble(t, func(t *testing.T) {
 		const n = 2400
 		var succeeded atomic.Int64
@@ -411,6 +411,7 @@ func TestRetriesWithMemoryLimit(t *testing.T) {
 // Steps that wait for a slot leave memory only under pressure. They still start without delay.
 func TestSuspendedSlotWaits(t *testing.T) {
 	slowtest.Skip(t)
+	sample := slowtest.Every(3)
 	for name, tt := range map[string]struct {
 		level       admission.Pressure
 		n, inMemory int
@@ -421,6 +422,7 @@ func TestSuspendedSlotWaits(t *testing.T) {
 		"crash of keeper": {n: 80, inMemory: 80, crash: true},
 	} {
 		t.Run(name, func(t *testing.T) {
+			sample.Select(t)
 			bubble(t, func(t *testing.T) {
 				var size atomic.Int64
 				limit, order := workflow.NewLimit("slots", func(string) int { return int(size.Load()) }), make(chan int, 2*tt.n)

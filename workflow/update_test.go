@@ -18,9 +18,11 @@ import (
 // Thirty one-minute steps each run once while the cluster changes, and no call fails.
 func TestLongStepsInDeployment(t *testing.T) {
 	slowtest.Skip(t)
+	sample := slowtest.Every(3)
 	const steps = 30
 	for _, change := range []string{"update", "update with a long StopTimeout", "new node"} {
 		t.Run(change, func(t *testing.T) {
+			sample.Select(t)
 			var started, nodeStarts atomic.Int64
 			replies := workflow.New("reply", func(ctx context.Context, w *workflow.Run, slow bool) (bool, error) {
 				if !slow {

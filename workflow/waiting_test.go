@@ -122,9 +122,11 @@ func TestDeadlineInBacklogAfterCrash(t *testing.T) {
 
 // First chooses the same branch if the workflow can only look after all of them are due.
 func TestFirstAfterDelay(t *testing.T) {
+	sample := slowtest.Every(5)
 	for _, winner := range []string{"shipped after 1m20s", "timer of 30s", "approved"} {
 		for _, delay := range []string{"backlog", "slow replay"} {
 			t.Run(winner+" in "+delay, func(t *testing.T) {
+				sample.Select(t)
 				inBothModes(t, func(t *testing.T, newKit func(...sharding.Entity) *workflowtest.Kit) {
 					children, approval := shipments(new(atomic.Int64)), workflow.Signal[string]("approval")
 					timer := func(d time.Duration) waitBranch {
@@ -347,7 +349,7 @@ func TestStrictWaits(t *testing.T) {
 
 // Parents beyond the share of their type leave memory, also while they wait for a permit with their result.
 func TestParentsWithMemoryLimit(t *testing.T) {
-	slowtest.Skip(t)
+	slowtest.Long(t)
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(160 << 20)) // enough for 512 runs
 	bubble(t, func(t *testing.T) {
 		children := shipments(new(atomic.Int64))

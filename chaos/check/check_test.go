@@ -31,7 +31,7 @@ func rulesOf(found []Violation) []Rule {
 
 func TestCorrectRunHasNoViolations(t *testing.T) {
 	slowtest.Skip(t)
-	for seed := range uint64(20) {
+	for seed := range uint64(slowtest.Size(3, 20)) {
 		r := sound(seed, 4000, 4)
 		found := Ledger(r.records, r.histories)
 		linear, done := Linear(r.records, 4, waittest.Limit(t))

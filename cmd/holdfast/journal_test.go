@@ -122,6 +122,7 @@ func damage(t *testing.T, path, statement string) {
 
 func TestVerifyNamesTheDamage(t *testing.T) {
 	slowtest.Skip(t)
+	sample := slowtest.Every(4)
 	// The runtime sets up signal handling on first use, which must not happen inside a synctest bubble.
 	_, stop := signal.NotifyContext(t.Context(), os.Interrupt)
 	stop()
@@ -142,6 +143,7 @@ func TestVerifyNamesTheDamage(t *testing.T) {
 		{"a number is gone", "DELETE FROM events WHERE pid='7' AND event=''", "order/7 event 3: follows event 0: events 1 to 2 are missing"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
+			sample.Select(t)
 			path := fmt.Sprintf("bank%d.db", n)
 			fillBank(t, path)
 			damage(t, path, tt.statement)

@@ -180,6 +180,7 @@ func words(line string) (out []string) {
 
 func TestExitCodes(t *testing.T) {
 	slowtest.Skip(t)
+	sample := slowtest.Every(4)
 	live := startNode(t, nil)
 	starting := startNode(t, func(l *httpapi.MemberList) { l.Members = nil })
 	answers := func(h http.HandlerFunc) string {
@@ -246,6 +247,7 @@ func TestExitCodes(t *testing.T) {
 		{"in JSON, too", "sbr simulate 1a|1b|1c --no-allow-lossy --require-survivor --json --file " + recorded, 3, `"survivors": 0`},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
+			sample.Select(t)
 			var out bytes.Buffer
 			code := run(strings.Fields(tt.args), strings.NewReader(""), &out, &out)
 			if code != tt.code || !strings.Contains(out.String(), tt.want) {

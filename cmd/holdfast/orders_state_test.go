@@ -68,7 +68,7 @@ func operateCluster(t *testing.T, size int) (*operated, []string) {
 
 // Each command that changes a node or a shard meets each state. After "Done", repeating it finds nothing to do.
 func TestNodeAndShardCommandsInEveryState(t *testing.T) {
-	slowtest.Skip(t)
+	slowtest.Long(t)
 	o, ids := operateCluster(t, 4)
 	names := strings.NewReplacer("$a", ids[0], "$b", ids[1], "$c", ids[2], "$d", ids[3])
 	// reach repeats each command until it has taken effect.

@@ -162,6 +162,7 @@ func TestEachCommandGivesItsOrder(t *testing.T) {
 
 func TestFailedOperationsSuggestRemedy(t *testing.T) {
 	slowtest.Skip(t)
+	sample := slowtest.Every(4)
 	op := &fakeOperator{}
 	base := startOperated(t, op, nil)
 	file := filepath.Join(t.TempDir(), "token")
@@ -206,6 +207,7 @@ func TestFailedOperationsSuggestRemedy(t *testing.T) {
 		{"free account fine --token " + testToken, nil, 1, "refused: it is not stuck"},
 	} {
 		t.Run(tt.args, func(t *testing.T) {
+			sample.Select(t)
 			op.mu.Lock()
 			op.err = tt.err
 			op.mu.Unlock()

@@ -61,10 +61,12 @@ func checkReading(t *testing.T, store string, empty bool, contents func() string
 
 func TestReadingLeavesSQLiteUnchanged(t *testing.T) {
 	slowtest.Skip(t)
+	sample := slowtest.Every(3)
 	old, err := os.ReadFile(release1 + "bank/bank.sqlite")
 	mustSucceed(t, err)
 	for name, data := range map[string][]byte{"empty": nil, "release 1": old, "layout 1": old} {
 		t.Run(name, func(t *testing.T) {
+			sample.Select(t)
 			path := filepath.Join(t.TempDir(), "bank.db")
 			mustSucceed(t, os.WriteFile(path, data, 0o600))
 			if name == "layout 1" {

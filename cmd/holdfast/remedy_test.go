@@ -88,6 +88,7 @@ func (o *operated) wantLog(want string) {
 
 // Each command that changes a workflow meets each state. It prints "Done" only if the workflow then changes.
 func TestWorkflowCommandsInEveryState(t *testing.T) {
+	slowtest.Long(t)
 	if testing.Short() {
 		t.Skip("starts a node and 50 workflows")
 	}

@@ -15,6 +15,7 @@ import (
 	standardwebhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
 
 	"github.com/holdfast-go/holdfast/holdfasttest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence/persistencetest"
 	"github.com/holdfast-go/holdfast/sharding"
 	"github.com/holdfast-go/holdfast/workflow/workflowtest"
@@ -233,7 +234,7 @@ func TestSeatsSellOnceDespiteCrashes(t *testing.T) {
 	}
 	b := &bank{fails: 7}
 	useBank(t, b)
-	holdfasttest.Run(t, holdfasttest.Config{StrictRetries: true, Entities: []sharding.Entity{shows, customers, purchases}}, func(c *holdfasttest.Cluster) {
+	holdfasttest.Run(t, holdfasttest.Config{Runs: slowtest.Size(1, 10), StrictRetries: true, Entities: []sharding.Entity{shows, customers, purchases}}, func(c *holdfasttest.Cluster) {
 		b.reset()
 		if _, err := openShow.Ask(c.Context(), c, "s", Concert{"Hamlet", 100, 60}); err != nil {
 			c.Fatal(err)

@@ -188,7 +188,7 @@ func (s *seen) view(of purses, processes int) sharding.Entity {
 }
 
 func TestDropRestoreAndResliceView(t *testing.T) {
-	slowtest.Skip(t)
+	slowtest.Long(t)
 	t.Parallel()
 	p, s := newPurses("purse"), &seen{last: map[string]uint64{}}
 	change(t, []sharding.Entity{p, s.view(p, 4)}, func(c changing) {

@@ -62,7 +62,7 @@ func runIdioms(t *testing.T, checkout, retries string) (results map[string]strin
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "results.json")
 	cmd := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-count=1", "-run=^TestWriteResults$", "./internal/compat/idioms")
-	cmd.Dir, cmd.Env = checkout, append(os.Environ(), "HOLDFAST_IDIOM_RESULTS="+path, "HOLDFAST_RETRIES="+retries)
+	cmd.Dir, cmd.Env = checkout, append(os.Environ(), "HOLDFAST_TEST_FULL=1", "HOLDFAST_IDIOM_RESULTS="+path, "HOLDFAST_RETRIES="+retries)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%s in %s: %v\n%s", cmd, checkout, err, out)
 	}

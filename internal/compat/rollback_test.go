@@ -74,11 +74,13 @@ func stateInCents(written bool) counter {
 
 func TestRollbackDoesNotDelayCalls(t *testing.T) {
 	slowtest.Skip(t)
+	sample := slowtest.Every(2)
 	for name, releases := range map[string][3]counter{
 		"events": {inUnits(), inCents(true), inCents(false)},
 		"states": {stateInUnits(), stateInCents(true), stateInCents(false)},
 	} {
 		t.Run(name, func(t *testing.T) {
+			sample.Select(t)
 			change(t, []sharding.Entity{releases[0]}, func(c changing) {
 				runs, sum := [3]counter{releases[0], releases[0], releases[0]}, 0
 				pay := func() { // each entity through each node
@@ -287,7 +289,7 @@ func errand(next bool) *workflow.Type[int, string] {
 }
 
 func TestWorkflowOfNewReleaseWaitsDuringRollback(t *testing.T) {
-	slowtest.Skip(t)
+	slowtest.Long(t)
 	before, next := errand(false), errand(true)
 	added := workflow.New("added", func(ctx context.Context, w *workflow.Run, _ int) (string, error) {
 		return "done", w.Sleep(ctx, time.Minute)

@@ -28,7 +28,7 @@ func TestKilledNodeSendsNoCloseFrame(t *testing.T) {
 		return m
 	}
 	var closed, graceful atomic.Int64
-	holdfasttest.Run(t, holdfasttest.Config{Runs: 10, Entities: []sharding.Entity{rooms}, Handler: routes}, func(c *holdfasttest.Cluster) {
+	holdfasttest.Run(t, holdfasttest.Config{Runs: slowtest.Size(1, 10), Entities: []sharding.Entity{rooms}, Handler: routes}, func(c *holdfasttest.Cluster) {
 		ctx, cancel := context.WithCancel(c.Context())
 		defer cancel()
 		for i := range 30 {

@@ -34,6 +34,7 @@ func liveMemory() int64 {
 // The events are tiny, so the journal takes no memory, and the size estimates are far too low.
 func TestMemoryLimit(t *testing.T) {
 	slowtest.Skip(t)
+	sample := slowtest.Every(5)
 	for _, tt := range []struct {
 		name string
 		// own is the use before the first call, and states the size of all states, in percent of the limit.
@@ -47,6 +48,7 @@ func TestMemoryLimit(t *testing.T) {
 		{"own data at the limit", 93, 1, false},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
+			sample.Select(t)
 			documents := persistence.NewType("document", func(_ []byte, size int64) []byte { return make([]byte, size) })
 			documents.SnapshotEvery = -1
 			resize := persistence.Handle(documents, "resize", func(_ []byte, size int64) ([]int64, error) { return []int64{size}, nil }, func(b []byte) int { return len(b) })

@@ -228,7 +228,7 @@ func checkPayments(program []statement, paid map[string]int, err error) error {
 func TestIdiomsPayOnce(t *testing.T) {
 	slowtest.Skip(t)
 	s := newShop()
-	holdfasttest.Run(t, holdfasttest.Config{Runs: 2, Entities: []sharding.Entity{s.wallets, s.orders}}, func(c *holdfasttest.Cluster) {
+	holdfasttest.Run(t, holdfasttest.Config{Runs: slowtest.Size(1, 2), Entities: []sharding.Entity{s.wallets, s.orders}}, func(c *holdfasttest.Cluster) {
 		rnd := rand.New(rand.NewPCG(c.Seed(), 1))
 		programs := make([][]statement, 150)
 		buy := func(i int, timeout time.Duration) error {

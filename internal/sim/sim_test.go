@@ -41,7 +41,7 @@ func logger() *slog.Logger {
 
 func TestInvariantsHoldUnderRandomFaults(t *testing.T) {
 	slowtest.Skip(t)
-	seeds := chosen
+	seeds := chosen[:slowtest.Size(1, len(chosen))]
 	if *histories != 0 {
 		seeds = nil
 		for i := range uint64(*histories) {

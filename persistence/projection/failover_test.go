@@ -43,6 +43,7 @@ func (s streamReads) TailSlices(ctx context.Context, entityType string, after ma
 // Three idle reactions send few reads in a failover, and still find an event whose notification was lost in the crash.
 func TestReadsInFailover(t *testing.T) {
 	slowtest.Skip(t)
+	sample := slowtest.Every(3)
 	for name, c := range map[string]struct {
 		types  int
 		poller bool
@@ -53,6 +54,7 @@ func TestReadsInFailover(t *testing.T) {
 		"one slice per read": {3, false, 1600},
 	} {
 		t.Run(name, func(t *testing.T) {
+			sample.Select(t)
 			synctest.Test(t, func(t *testing.T) {
 				const reactions = 3
 				all := &sliced{Store: memory.New()}

@@ -229,7 +229,7 @@ func TestIdempotentViewAfterJournalCopy(t *testing.T) {
 		}, l.store, persistence.BindOptions{})
 	}
 	p := process(0, 1, 1)
-	for round := range uint64(3) {
+	for round := range uint64(slowtest.Size(1, 3)) {
 		l.depositAll(1)
 		b := mails(1)
 		run := start(t, b, p)

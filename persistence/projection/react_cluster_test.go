@@ -81,7 +81,7 @@ func TestReactionUnderFaults(t *testing.T) {
 		}
 		return to.add.Tell(ctx, r, e.Entity, -1)
 	})
-	holdfasttest.Run(t, holdfasttest.Config{Runs: 2, Entities: []sharding.Entity{from.Type, to.Type, copier, reaction}}, func(c *holdfasttest.Cluster) {
+	holdfasttest.Run(t, holdfasttest.Config{Runs: slowtest.Size(1, 2), Entities: []sharding.Entity{from.Type, to.Type, copier, reaction}}, func(c *holdfasttest.Cluster) {
 		failed.Clear()
 		ids := []string{"0", "1", "2"}
 		var callers sync.WaitGroup

@@ -135,6 +135,7 @@ func orderRelease[E any](seen *sync.Map) ([]sharding.Entity, sharding.Method[E, 
 
 func TestReactionWithUnknownField(t *testing.T) {
 	slowtest.Skip(t)
+	sample := slowtest.Every(3)
 	var seen sync.Map
 	plain, _ := orderRelease[plainOrder](&seen)
 	vouchers, place := orderRelease[voucherOrder](&seen)
@@ -166,6 +167,7 @@ func TestReactionWithUnknownField(t *testing.T) {
 	}
 	for name, last := range map[string][]sharding.Entity{"update": vouchers, "rollback": plain} {
 		t.Run(name, func(t *testing.T) {
+			sample.Select(t)
 			holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 2, Entities: plain}, func(c *holdfasttest.Cluster) {
 				seen.Clear()
 				c.Replace(0, vouchers...)

@@ -161,7 +161,7 @@ func TestPartition(t *testing.T) {
 func TestRandomFaults(t *testing.T) {
 	slowtest.Skip(t)
 	workers, _ := newWorkers(t, false)
-	holdfasttest.Run(t, holdfasttest.Config{Runs: 3, Entities: []sharding.Entity{workers}}, func(c *holdfasttest.Cluster) {
+	holdfasttest.Run(t, holdfasttest.Config{Runs: slowtest.Size(1, 3), Entities: []sharding.Entity{workers}}, func(c *holdfasttest.Cluster) {
 		during(t, c, workers, func(error) {}, func() {
 			c.Kill(1)
 			c.Hurt(30 * time.Second)

@@ -164,7 +164,7 @@ func TestSelfAfterPassivation(t *testing.T) {
 }
 
 func TestRouteesStopWithEntity(t *testing.T) {
-	slowtest.Skip(t)
+	slowtest.Long(t)
 	var routees atomic.Int64
 	worker := func(ctx actor.Context) {
 		switch m := ctx.Message().(type) {

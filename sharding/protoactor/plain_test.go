@@ -226,8 +226,10 @@ func observeAsEntities(t *testing.T, program func(w *world) *actor.Props) map[st
 // The migration guide lists the differences that remain.
 func TestSameAsPlainSystem(t *testing.T) {
 	slowtest.Skip(t)
+	sample := slowtest.Every(4)
 	for name, program := range programs {
 		t.Run(name, func(t *testing.T) {
+			sample.Select(t)
 			want, got := observeInPlainSystem(t, program), observeAsEntities(t, program)
 			if len(want) == 0 || len(got) != len(want) {
 				t.Fatalf("got %d observers, want %d", len(got), len(want))

@@ -8,10 +8,12 @@ import (
 	"testing"
 
 	"github.com/holdfast-go/holdfast/app/internal/deployfiles"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
 // The script runs on a small stand-in for Holdfast, with an engine that only saves the build context.
 func TestImageScript(t *testing.T) {
+	sample := slowtest.Every(3)
 	if testing.Short() {
 		t.Skip("builds programs")
 	}
@@ -31,6 +33,7 @@ func TestImageScript(t *testing.T) {
 		"workspace": {goMod: goMod, goWork: "go 1.26\nuse ./shop\nuse ./money\nreplace example.com/money v0.0.0 => ./money\n"},
 	} {
 		t.Run(name, func(t *testing.T) {
+			sample.Select(t)
 			root := t.TempDir()
 			c := shop()
 			files, _ := render(t, c)

@@ -22,9 +22,13 @@ import (
 
 func inPlaces(t *testing.T, selected []string, test func(t *testing.T, p place)) {
 	slowtest.Skip(t)
+	sample := slowtest.Every(3)
 	for _, p := range places {
 		if slices.Contains(selected, p.name) {
-			t.Run(p.name, func(t *testing.T) { test(t, p) })
+			t.Run(p.name, func(t *testing.T) {
+				sample.Select(t)
+				test(t, p)
+			})
 		}
 	}
 }

@@ -19,7 +19,7 @@ import (
 // seeds returns the number of cases to generate.
 func seeds(t *testing.T) uint64 {
 	t.Helper()
-	n, err := strconv.ParseUint(cmp.Or(os.Getenv("HOLDFAST_HEALTHY_SEEDS"), "12"), 10, 64)
+	n, err := strconv.ParseUint(cmp.Or(os.Getenv("HOLDFAST_HEALTHY_SEEDS"), "3"), 10, 64)
 	if err != nil {
 		t.Fatal(err)
 	}

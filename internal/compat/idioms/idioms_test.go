@@ -182,9 +182,14 @@ func forEach(t *testing.T, test func(t *testing.T, i idiom, place string)) {
 	if testing.Short() { // release 5 has no package slowtest
 		t.Skip("each idiom starts a cluster")
 	}
+	seen := 0
 	for _, i := range idioms {
 		for place := range strings.FieldsSeq(i.places) {
 			t.Run(i.name+"/"+place, func(t *testing.T) {
+				seen++
+				if seen%11 != 1 && os.Getenv("HOLDFAST_TEST_FULL") == "" {
+					t.Skip("not in the default sample; set HOLDFAST_TEST_FULL=1")
+				}
 				if checkpoint == nil && strings.HasPrefix(i.name, "checkpoint") {
 					t.Skip("this release has no checkpoints")
 				}

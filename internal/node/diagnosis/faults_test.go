@@ -224,7 +224,7 @@ func TestDeadMajorityIsReported(t *testing.T) {
 func TestSurvivorsExplainWaitDespiteNewNodes(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
-	holdfasttest.Run(t, holdfasttest.Config{Runs: 12, Nodes: 4, Entities: []sharding.Entity{accounts}}, func(c *holdfasttest.Cluster) {
+	holdfasttest.Run(t, holdfasttest.Config{Runs: slowtest.Size(1, 12), Nodes: 4, Entities: []sharding.Entity{accounts}}, func(c *holdfasttest.Cluster) {
 		pause(soon) // the leader chooses the voters
 		for i := range 3 {
 			c.Kill(i)

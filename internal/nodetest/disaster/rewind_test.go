@@ -13,6 +13,7 @@ import (
 
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/internal/sim/rig"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
@@ -149,6 +150,7 @@ func (s *shop) sell(t *testing.T, r *rig.Rig, rnd *rand.Rand, d time.Duration) (
 // The journal returns to a random earlier state, and the shop continues with new customers. The provider executes
 // each effect at most once, never merges two, and in the end has all effects of the orders that exist.
 func TestRewind(t *testing.T) {
+	slowtest.Long(t)
 	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { rewind(t, seed) })

@@ -136,6 +136,7 @@ func TestStoreRejectsPosition(t *testing.T) {
 }
 
 func TestRestartCost(t *testing.T) {
+	slowtest.Long(t)
 	cost := func(count int) (operations int64) {
 		synctest.Test(t, func(t *testing.T) {
 			s, jobs, store := newShop(idle, nil), newJobs(idle), newHooked()

@@ -57,6 +57,7 @@ func eraseAll(t *testing.T, store journal.Journal, ids []string) {
 // has a reminder gets it, too.
 func TestReminderAfterManyErasures(t *testing.T) {
 	slowtest.Skip(t)
+	sample := slowtest.Every(5)
 	for name, test := range map[string]struct {
 		durable, sql bool
 		last         []session
@@ -69,6 +70,7 @@ func TestReminderAfterManyErasures(t *testing.T) {
 		"SQLite durable state": {sql: true, durable: true, erased: 3000},
 	} {
 		t.Run(name, func(t *testing.T) {
+			sample.Select(t)
 			synctest.Test(t, func(t *testing.T) {
 				store := journal.Journal(memory.New())
 				if test.sql {

@@ -36,7 +36,7 @@ const (
 // TestSimulation mixes expiry with commands, transactions, reminders, projections, followers, crashes, clock jumps
 // and a move to another store. No entity expires early, no acknowledged command is lost, and no consumer misses an event.
 func TestSimulation(t *testing.T) {
-	slowtest.Skip(t)
+	slowtest.Long(t)
 	setting := func(name string, otherwise uint64) uint64 {
 		n, err := strconv.ParseUint(os.Getenv(name), 10, 64)
 		if err != nil {

@@ -20,6 +20,7 @@ import (
 // subtests must not run in parallel, because the memory statistics cover the whole process.
 func TestCostIsLinear(t *testing.T) {
 	slowtest.Skip(t)
+	sample := slowtest.Every(10)
 	for _, tt := range []struct {
 		name string
 		n    int
@@ -37,6 +38,7 @@ func TestCostIsLinear(t *testing.T) {
 		{"reactions", 2, reactions},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
+			sample.Select(t)
 			measure(t, tt.load, 1) // fills the caches of the process
 			small, large := measure(t, tt.load, tt.n), measure(t, tt.load, 10*tt.n)
 			for i, c := range small {

@@ -85,8 +85,10 @@ func TestTenantOfHandedOverStep(t *testing.T) {
 // returns a result. Neither is stored, even if another workflow now has the same ID.
 func TestEraseDuringHandedOverStep(t *testing.T) {
 	slowtest.Skip(t)
+	sample := slowtest.Every(3)
 	for _, way := range []string{"cancel", "terminate", "terminate and restart"} {
 		t.Run(way, func(t *testing.T) {
+			sample.Select(t)
 			var running atomic.Pointer[holdfast.Node]
 			var erased, returned atomic.Bool
 			accounts, add := counters()

@@ -38,6 +38,7 @@ type outcome struct {
 // Each compatible change is right in each place, or it is reported, or the guide has a remedy.
 func TestSchemaChanges(t *testing.T) {
 	slowtest.Skip(t)
+	sample := slowtest.Every(5)
 	order := &pb.Order{Rider: "r", Coupon: "spring", Cents: 900, Seats: 2, Payment: &pb.Order_Card{Card: "visa"}}
 	for _, tt := range []struct {
 		change           string
@@ -76,7 +77,10 @@ func TestSchemaChanges(t *testing.T) {
 			outcome{"Order.6", []string{inStruct}},
 		},
 	} {
-		t.Run(tt.change+"/update", func(t *testing.T) { deployRelease(t, newRelease[*pb.Order](1), tt.next(2), tt.sent, tt.update) })
+		t.Run(tt.change+"/update", func(t *testing.T) {
+			sample.Select(t)
+			deployRelease(t, newRelease[*pb.Order](1), tt.next(2), tt.sent, tt.update)
+		})
 		t.Run(tt.change+"/rollback", func(t *testing.T) { deployRelease(t, tt.next(1), newRelease[*pb.Order](2), tt.sent, tt.rollback) })
 	}
 }
@@ -128,7 +132,11 @@ func newPayments[E any](paid *sync.Map, events ...E) (sharding.Method[struct{}, 
 // During an update, old nodes leave the events that they cannot read completely to the new release.
 func TestReactionDuringUpdate(t *testing.T) {
 	slowtest.Skip(t)
-	t.Run("field", func(t *testing.T) { updateReaction[*pb.Order](t, &pb.Added{Tip: 50}) })
+	sample := slowtest.Every(3)
+	t.Run("field", func(t *testing.T) {
+		sample.Select(t)
+		updateReaction[*pb.Order](t, &pb.Added{Tip: 50})
+	})
 	t.Run("enum value", func(t *testing.T) { updateReaction[*pb.Order](t, &pb.NewValue{Level: pb.NewValue_GOLD}) })
 	t.Run("oneof case in Binary", func(t *testing.T) {
 		event := zone[sharding.Binary[*pb.NewCase]]{}

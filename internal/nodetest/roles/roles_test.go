@@ -45,6 +45,7 @@ func setRole(node int, c *holdfast.Config) {
 // After a rolling update of the back ends, losing all front ends neither stops calls nor restarts an entity.
 func TestBackEndsOutliveFrontEnds(t *testing.T) {
 	slowtest.Skip(t)
+	sample := slowtest.Every(2)
 	for _, tt := range []struct {
 		name, role string
 		fault      func(c *holdfasttest.Cluster, front int)
@@ -57,6 +58,7 @@ func TestBackEndsOutliveFrontEnds(t *testing.T) {
 		}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
+			sample.Select(t)
 			rooms, enter := newRooms()
 			config := holdfasttest.Config{Runs: 1, Nodes: nodes, Entities: []sharding.Entity{rooms}}
 			config.Configure = func(node int, c *holdfast.Config) {

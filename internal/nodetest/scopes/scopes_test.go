@@ -332,8 +332,10 @@ func (c *cluster) ways() []way {
 // Each function must see its tenant, be confined to it, and have a key that is unique and the same in every run.
 func TestScopeOfEveryFunction(t *testing.T) {
 	slowtest.Skip(t)
+	sample := slowtest.Every(6)
 	for _, strict := range []bool{false, true} {
 		t.Run(fmt.Sprint("nodes/strict=", strict), func(t *testing.T) {
+			sample.Select(t)
 			synctest.Test(t, func(t *testing.T) {
 				c := startCluster(t, strict)
 				for _, w := range c.ways() {

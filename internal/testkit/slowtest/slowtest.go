@@ -17,7 +17,7 @@ func Skip(t *testing.T) {
 }
 
 // Full reports whether HOLDFAST_TEST_FULL is set, which selects all cases instead of a sample. The CI step tables sets
-// it for each package that calls Full, Long, Sample or Size.
+// it for each package that calls Full, Long, Every or Size.
 func Full() bool {
 	full, _ := strconv.ParseBool(os.Getenv("HOLDFAST_TEST_FULL")) // unset means false
 	return full
@@ -31,10 +31,19 @@ func Long(t *testing.T) {
 	}
 }
 
-// Sample calls Long unless the case belongs to the sample of its table.
-func Sample(t *testing.T, belongs bool) {
+// Sample selects the subtests of a table for the default tier.
+type Sample struct{ every, seen int }
+
+// Every returns a sample of the first subtest and every nth after it. For nested loops, n should have no common factor
+// with the length of the inner ones.
+func Every(n int) *Sample { return &Sample{every: n} }
+
+// Select calls Long unless the subtest is in the sample. It must be called before t.Parallel. A subtest that -run selects
+// alone is always in the sample.
+func (s *Sample) Select(t *testing.T) {
 	t.Helper()
-	if !belongs {
+	s.seen++
+	if (s.seen-1)%s.every != 0 {
 		Long(t)
 	}
 }

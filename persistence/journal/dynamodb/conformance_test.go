@@ -44,7 +44,7 @@ func TestStoreConforms(t *testing.T) {
 // transactions, fails inside and loses answers of what ran, cuts pages short, and
 // has an index that lags behind.
 func TestStoreConformsUnderServiceFaults(t *testing.T) {
-	slowtest.Skip(t)
+	slowtest.Long(t)
 	conforms(t, func(f *fake) {
 		f.lag, f.pageItems = true, 7
 		f.before = func(context.Context, string, any) error {
@@ -72,7 +72,7 @@ func TestStoreConformsUnderServiceFaults(t *testing.T) {
 
 func TestStoreMatchesModel(t *testing.T) {
 	slowtest.Skip(t)
-	for range 3 {
+	for range slowtest.Size(1, 3) {
 		f := newFake()
 		f.pageItems = rand.IntN(4)
 		journaltest.Compare(t, f.open(t, nil), memory.New(), rand.Uint64())

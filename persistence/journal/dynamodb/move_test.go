@@ -365,12 +365,14 @@ func TestMoveWhileServing(t *testing.T) {
 }
 
 func testMoves(t *testing.T, pairs [][2]storeKind) {
+	sample := slowtest.Every(4)
 	seed, err := strconv.ParseUint(cmp.Or(os.Getenv("SEED"), "1"), 10, 64)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for i, pair := range pairs {
 		t.Run(pair[0].name+" to "+pair[1].name, func(t *testing.T) {
+			sample.Select(t)
 			t.Parallel()
 			t.Logf("SEED=%d", seed)
 			testMove(t, 10*seed+uint64(i), pair[0].open(t), pair[1].open(t))
@@ -455,7 +457,7 @@ func testMove(t *testing.T, seed uint64, from, to archive.Store) {
 // Without a cluster, many more histories and kills fit into the time of a test.
 func TestMoveOfRandomAppends(t *testing.T) {
 	slowtest.Skip(t)
-	for seed := range uint64(12) {
+	for seed := range uint64(slowtest.Size(2, 12)) {
 		from, to := archive.Store(memory.New()), tableKind.open(t)
 		if seed%3 == 0 {
 			from, to = to, from

@@ -79,7 +79,7 @@ func deleteWorkflows(t *testing.T, count int) (deletion, restart units) {
 
 // A restart does not read the workflows that were deleted earlier.
 func TestRestartAfterDeletion(t *testing.T) {
-	slowtest.Skip(t)
+	slowtest.Long(t)
 	_, few := deleteWorkflows(t, 50)
 	_, many := deleteWorkflows(t, 500)
 	// The indexes of reminders, which have a limited size, account for a few units.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/archive"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
@@ -38,6 +39,7 @@ func provisioned(perSecond float64) hook {
 }
 
 func TestToolsSlowDownToCapacity(t *testing.T) {
+	slowtest.Long(t)
 	synctest.Test(t, func(t *testing.T) {
 		const orders = 200
 		ctx, from, shard := t.Context(), memory.New(), journal.Shard{Type: "order"}

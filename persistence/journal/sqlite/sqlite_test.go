@@ -30,7 +30,7 @@ func TestTheSQLiteStoreConforms(t *testing.T) {
 
 func TestTheSQLiteStoreAnswersAsTheMemoryStoreDoes(t *testing.T) {
 	slowtest.Skip(t)
-	for seed := range uint64(5) {
+	for seed := range uint64(slowtest.Size(1, 5)) {
 		s := openStore(t, Config{})
 		if seed%2 > 0 {
 			s.stretches.size = 10 // so that the places of events are remembered

@@ -97,7 +97,7 @@ func passesOthers(t *testing.T, stretch int64) {
 // The places of events are remembered, so what is deleted later must not come back, and what comes later must not be
 // missed.
 func TestRememberedPlacesAreThoseOfTheFile(t *testing.T) {
-	slowtest.Skip(t)
+	slowtest.Long(t)
 	s := openStore(t, Config{})
 	s.stretches.size = 16
 	tok := claim(t, s)

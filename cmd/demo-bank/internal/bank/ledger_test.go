@@ -212,7 +212,7 @@ func (r *reads) Read(ctx context.Context, s journal.Stream, after uint64, _ int)
 
 // A consistent statement reads only its own page and the events that the view lacks.
 func TestConsistentStatementLimitsHistoryReads(t *testing.T) {
-	slowtest.Skip(t)
+	slowtest.Long(t)
 	t.Parallel()
 	r := newRig(t, memory.New(), bank.RemitConfig{})
 	post := func(from, to int) {

@@ -215,7 +215,7 @@ package cluster
 //	Cluster                         node        atomics; mu and generationMu           cluster.go
 //	replica.Replica                 node        the replica's lock                     internal/replica
 //	part[protocol.FailureDetector]  node        the replica's lock                     failure_detector.go
-//	part[protocol.Recovery]         node        the replica's lock                     survive.go
+//	part[protocol.Recovery]         node        the replica's lock                     recovery.go
 //	instance (a Raft server)        generation  generationMu, to start or retire it    instance.go
 //	raftnet.Transport               generation  the transport's lock                   internal/raftnet
 //	part[protocol.Session]          generation  the replica's lock; atomic expiry      session.go
@@ -255,7 +255,7 @@ package cluster
 //	                                                                   floor.go
 //	failure detection    failure_detector.go, evidence.go              failure_detector.go,   evidence, refusals, reach
 //	                                                                   witnesses.go, pairs.go
-//	losing the quorum    survive.go, roll_call.go, succeed.go          recovery.go            survive, strategies
+//	losing the quorum    recovery.go, roll_call.go, next_generation.go recovery.go            survive, strategies
 //	voters               voters.go, voting.go                          voters.go, claim.go    voting, handover
 //	pushing the table    push.go                                                              authority, follow, scale
 //	placement            place*.go, load.go, version_mix.go            stuck.go               place, load, rolling

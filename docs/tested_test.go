@@ -37,7 +37,7 @@ func declared(t *testing.T) map[string]bool {
 
 // A page that says what is tested is worth nothing when the tests are gone.
 func TestDocumentedTestsExist(t *testing.T) {
-	page, err := os.ReadFile("reference/platform-tests.md")
+	page, err := os.ReadFile("reference/tested.md")
 	if err != nil {
 		t.Fatal(err)
 	}

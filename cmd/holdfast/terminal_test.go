@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 	"unicode/utf8"
 
 	"github.com/holdfast-go/holdfast/cluster/member"
@@ -97,5 +98,12 @@ func TestMembersShowsWhomAnOperatorKeepsFromShards(t *testing.T) {
 	code, out, errOut := play("members", "--url", url)
 	if code != 0 || strings.Count(out, " cordoned\n") != 1 || strings.Count(out, " draining\n") != 1 {
 		t.Errorf("got %d %s%s, want one member cordoned and one draining", code, out, errOut)
+	}
+}
+
+func TestTimesArePrintedInUTC(t *testing.T) {
+	at := time.Date(2027, 1, 2, 3, 0, 0, 0, time.FixedZone("JST", 9*60*60))
+	if got, want := formatTime(at), "2027-01-01T18:00:00.000000000Z"; got != want {
+		t.Errorf("got %s, want %s", got, want)
 	}
 }

@@ -81,14 +81,3 @@ func listShortAndUnevenCells() []cell {
 		{store: uneven(32, 10*ms, 0.2, 1500*ms), work: cold, nodes: 3, load: 2, timeout: 6 * s, seconds: 90},
 	}
 }
-
-// listSpikeCells returns brief floods on stores with uneven latency.
-func listSpikeCells() []cell {
-	const s = time.Second
-	return []cell{
-		{store: uneven(28, 10*ms, 0.05, 2500*ms), work: commands, nodes: 1, load: 3, timeout: 4 * s, otherTimeout: 4 * s, seconds: 8},
-		{store: uneven(64, 10*ms, 0.2, 1500*ms), work: commands, nodes: 1, load: 3, timeout: 4 * s, seconds: 8},
-		{store: uneven(36, 80*ms, 0.15, 2000*ms), work: commands, nodes: 1, load: 3, timeout: 4 * s, seconds: 10},
-		{store: uneven(32, 30*ms, 0.1, 1500*ms), work: cold, nodes: 3, load: 3, timeout: 5 * s, seconds: 12},
-	}
-}

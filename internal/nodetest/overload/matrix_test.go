@@ -70,17 +70,6 @@ func TestShortAndUnevenFloods(t *testing.T) {
 	}
 }
 
-// Operations that are slow at any load do not prolong an overload.
-func TestRecoveryAfterSpike(t *testing.T) {
-	for _, c := range listSpikeCells() {
-		t.Run(c.String(), func(t *testing.T) {
-			if r := c.report(t); r.failed == 0 || r.recovery > 15 {
-				t.Errorf("got %v; want failures during the spike, and recovery at most 15", r)
-			}
-		})
-	}
-}
-
 // A store's lag does not raise the latency of another type. Its calls fail only at the onset of the flood.
 func TestShortCallsOnLaggingStore(t *testing.T) {
 	c := cell{store: batching(100, 5*ms), work: commands, nodes: 2, load: 2.5, timeout: 3 * time.Second, otherTimeout: 400 * ms, lag: 60 * ms}

@@ -17,6 +17,7 @@ func TestPassesDependOnCommit(t *testing.T) {
 	slowtest.Skip(t)
 	const setup = `
 		set -euo pipefail; . ./passes.sh; HOLDFAST_CI_CACHE=$PWD/cache
+		go() { echo go1; }
 		commit() { git add .; git -c user.name=test -c user.email=test@example.com commit -qm change; }
 		git init -q work; cd work; echo one >test; commit
 		for step in tools test chaos; do record_pass $step "$(pass_file $step)" test; done
@@ -28,6 +29,7 @@ func TestPassesDependOnCommit(t *testing.T) {
 		"echo two >test":         "",
 		"echo two >test; commit": "",
 		"echo new >untracked":    "",
+		"go() { echo go2; }":     "",
 		"SEED=12345":             "",
 		"export FUZZTIME=123ms":  "",
 		"GOFLAGS=-short":         "",

@@ -12,8 +12,10 @@ type MistakeError struct {
 	Err      error
 }
 
+// Error implements error.
 func (e *MistakeError) Error() string { return e.Err.Error() }
 
+// Unwrap returns Err.
 func (e *MistakeError) Unwrap() error { return e.Err }
 
 // Mistakes lets a test kit report each function once. Its zero value is empty, and it is safe for concurrent use.

@@ -134,7 +134,7 @@ func (w *world) declareInMemory(typ int, settings sharding.Settings) entityType 
 					*s = w.saved[a]
 				}
 				if settings.Remember && settings.PassivateAfter < 0 {
-					w.remembered[a] = life
+					w.remembered[a] = life //nolint:fatcontext // it is recorded, not extended
 				}
 			})
 			for n, due := range s.Due {
@@ -146,7 +146,7 @@ func (w *world) declareInMemory(typ int, settings sharding.Settings) entityType 
 		})
 	}
 
-	work := func(ctx context.Context, _ string, s *state, n int) (int, error) {
+	work := func(ctx context.Context, _ string, s *state, n int) (int, error) { //nolint:unparam // the signature of a handler
 		m := w.messages[n]
 		if m.later {
 			return 0, sharding.Later(func(answer func(any, error)) { time.AfterFunc(m.before+m.after, func() { answer(0, nil) }) })

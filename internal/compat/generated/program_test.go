@@ -99,15 +99,15 @@ func generate(seed uint64, without []string) *program {
 
 	p.shards = pick(r, 30, 100)
 	p.entities = pick(r, 30, 100, 300)
-	p.slowest = pick[time.Duration](r, 20, 300, 1000, 3000) * time.Millisecond
+	p.slowest = time.Duration(pick(r, 20, 300, 1000, 3000)) * time.Millisecond
 	p.change = pick(r, allChanges...)
 	p.changeAt = 2*time.Second + p.upTo(2*time.Second)
 	p.gap = p.upTo(time.Second)
 	if p.has["latency"] {
-		p.latency = pick[time.Duration](r, 5, 20, 50) * time.Millisecond
+		p.latency = time.Duration(pick(r, 5, 20, 50)) * time.Millisecond
 	}
 
-	interval := pick[time.Duration](r, 25, 50, 100) * time.Millisecond
+	interval := time.Duration(pick(r, 25, 50, 100)) * time.Millisecond
 	for at := time.Duration(0); at < trafficTime; at += p.upTo(2 * interval) {
 		p.addSession(at)
 	}
@@ -175,7 +175,7 @@ func (p *program) addSession(at time.Duration) {
 // newUpload creates tells that may be stored in batches. Only the later ones have slow effects.
 func (p *program) newUpload(to address) []*message {
 	messages := make([]*message, 10+p.rnd.IntN(50))
-	each := pick[time.Duration](p.rnd, 10, 300) * time.Millisecond
+	each := time.Duration(pick(p.rnd, 10, 300)) * time.Millisecond
 	for i := range messages {
 		messages[i] = &message{how: "tell", to: to}
 		if i > 2 {

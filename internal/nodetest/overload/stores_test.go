@@ -129,7 +129,7 @@ func unlimited(nominal float64, latency, ramp time.Duration) backend {
 
 // batching works like the PostgreSQL journal. Each node has four connections for groups of up to 1024 writes, and
 // four for groups of up to 32 reads. All requests of a group finish together, and cannot be withdrawn.
-func batching(capacity float64, roundTrip time.Duration) backend {
+func batching(capacity float64, roundTrip time.Duration) backend { //nolint:unparam // each cell states its whole model
 	type job struct {
 		cost          int
 		sent, removed bool

@@ -31,15 +31,15 @@ func (k kindsSeen) add(e journal.Recorded) {
 	id := kindID{e.Type, e.Version}
 	seen := k[id]
 	if seen == nil {
-		seen = &eventKind{Event: e.Type, Version: e.Version, First: e.Time}
+		seen = &eventKind{Event: e.Type, Version: e.Version, First: e.Time.UTC()}
 		k[id] = seen
 	}
 	seen.Events++
 	if e.Time.Before(seen.First) {
-		seen.First = e.Time
+		seen.First = e.Time.UTC()
 	}
 	if e.Time.After(seen.Latest) {
-		seen.Latest = e.Time
+		seen.Latest = e.Time.UTC()
 	}
 }
 

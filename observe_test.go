@@ -107,6 +107,7 @@ func TestEveryMetricIsAtARunningNode(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
 	purses, pay := newPurses()
+	persistence.Effect(purses, func(context.Context, persistence.Result[purse], []paid) {}) // only such types count missed effects
 	store, err := sqlite.Open(t.Context(), sqlite.Config{Path: filepath.Join(t.TempDir(), "journal.sqlite")})
 	if err != nil {
 		t.Fatal(err)

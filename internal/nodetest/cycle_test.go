@@ -19,8 +19,15 @@ func callBackInMove(t *testing.T, handoff sharding.Handoff, sameNode, waits bool
 	users, rooms := sharding.NewType[int]("user"), sharding.NewType[int]("room")
 	users.Role, users.Shards, users.Handoff, rooms.Role = "users", 1, handoff, "rooms"
 	name := sharding.Query(users, "name", func(int, struct{}) (string, error) { return "anna", nil })
+
+	// The shard must be closed when the room calls back, and a busy one first keeps serving.
+	idleWait := 3 * time.Second
+	if handoff == sharding.HandoffDrop {
+		idleWait = 0
+	}
+
 	linger := sharding.Handle(users, "linger", func(*int, struct{}) (int, error) {
-		time.Sleep(4 * time.Second)
+		time.Sleep(idleWait + 4*time.Second)
 		return 0, nil
 	})
 	var owner chan *holdfast.Node
@@ -38,7 +45,7 @@ func callBackInMove(t *testing.T, handoff sharding.Handoff, sameNode, waits bool
 	})
 	join := sharding.HandleContext(users, "join", func(ctx context.Context, id string, _ *int, room string) (string, error) {
 		owner <- holdfast.NodeOf(ctx)
-		time.Sleep(time.Second) // the move starts
+		time.Sleep(idleWait + time.Second) // the shard closes
 		switch {
 		case sameNode:
 			callBack(ctx, id)

@@ -127,7 +127,7 @@ func TestWorkflowsSurviveClusterFaults(t *testing.T) {
 // TestWorkflowsResumeAfterHostLoss: a host that stands still says as little as one
 // that is gone. The times are virtual.
 func TestWorkflowsResumeAfterHostLoss(t *testing.T) {
-	slowtest.Skip(t)
+	slowtest.Long(t)
 	const n, within = 12, 4500 * time.Millisecond
 	type progress struct {
 		step    int

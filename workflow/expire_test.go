@@ -16,7 +16,7 @@ import (
 )
 
 func TestHistoriesOfEndedWorkflowsAreDeletedInTime(t *testing.T) {
-	slowtest.Skip(t)
+	slowtest.Long(t)
 	bubble(t, func(t *testing.T) {
 		const day = 24 * time.Hour
 		f := newType("sleeper", func(ctx context.Context, w *workflow.Run, days int) (int, error) {

@@ -343,7 +343,7 @@ func TestHandoverToBlockedWorkflow(t *testing.T) {
 }
 
 func TestStepLongerThanShutdown(t *testing.T) {
-	slowtest.Skip(t)
+	slowtest.Long(t)
 	const n, frames = 12, 200
 	var encoded atomic.Int64
 	f := workflow.New("video", func(ctx context.Context, w *workflow.Run, _ int) (int, error) {

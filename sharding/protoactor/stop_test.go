@@ -31,7 +31,7 @@ func runLogged(t *testing.T, f func(c *holdfasttest.Cluster), entities ...shardi
 
 // The receiver needs much longer for a burst than the senders may take to stop.
 func TestShutdownWaitsForSlowReceiver(t *testing.T) {
-	slowtest.Skip(t)
+	slowtest.Long(t)
 	const senders = 6
 	for _, c := range []struct {
 		cost time.Duration

@@ -233,7 +233,7 @@ func TestReadingWritesNothingInMemory(t *testing.T) {
 }
 
 func TestReadingWritesNothingOnSQLite(t *testing.T) {
-	slowtest.Skip(t)
+	slowtest.Long(t)
 	path := filepath.Join(t.TempDir(), "journal.db")
 	db, err := sql.Open("sqlite", "file:"+path+"?mode=ro&_pragma=busy_timeout(60000)")
 	if err != nil {

@@ -71,8 +71,8 @@ func TestStoreConformsUnderServiceFaults(t *testing.T) {
 }
 
 func TestStoreMatchesModel(t *testing.T) {
-	slowtest.Skip(t)
-	for range slowtest.Size(1, 3) {
+	slowtest.Long(t)
+	for range 3 {
 		f := newFake()
 		f.pageItems = rand.IntN(4)
 		journaltest.Compare(t, f.open(t, nil), memory.New(), rand.Uint64())

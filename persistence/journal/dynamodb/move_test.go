@@ -360,19 +360,17 @@ func checkEqual(t *testing.T, s, source archive.Store) archive.Counts {
 }
 
 func TestMoveWhileServing(t *testing.T) {
-	slowtest.Skip(t)
+	slowtest.Long(t)
 	testMoves(t, [][2]storeKind{{fileKind, tableKind}, {tableKind, fileKind}, {fileKind, fileKind}, {tableKind, tableKind}})
 }
 
 func testMoves(t *testing.T, pairs [][2]storeKind) {
-	sample := slowtest.Every(4)
 	seed, err := strconv.ParseUint(cmp.Or(os.Getenv("SEED"), "1"), 10, 64)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for i, pair := range pairs {
 		t.Run(pair[0].name+" to "+pair[1].name, func(t *testing.T) {
-			sample.Select(t)
 			t.Parallel()
 			t.Logf("SEED=%d", seed)
 			testMove(t, 10*seed+uint64(i), pair[0].open(t), pair[1].open(t))

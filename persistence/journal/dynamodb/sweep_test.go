@@ -118,7 +118,7 @@ func expireCarts(t *testing.T, count int) (expiry, restart units) {
 }
 
 func TestRestartAfterExpiry(t *testing.T) {
-	slowtest.Skip(t)
+	slowtest.Long(t)
 	_, few := expireCarts(t, 20)
 	_, many := expireCarts(t, 200)
 	if many.read > few.read+10 || many.write > few.write {

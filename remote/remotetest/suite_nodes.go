@@ -322,6 +322,14 @@ func testStreamKill(t *testing.T, r *rig) {
 	var l net.Listener
 	a := r.start("a", "", remote.Bounds{}, nil)
 	b := r.start("b", "", remote.Bounds{}, func(s Subject) { l = s.AcceptStreams("x") })
+
+	// A stream can be opened before Run has started, but its loss is not reported until then. An ask waits for Run. It
+	// goes to a third node, so that the stream remains the only connection to b.
+	c := r.start("c", "", remote.Bounds{}, echo)
+	if got := receive(t, r.post(a.Lane(c.Self(), remote.Data), "echo", patience), "the reply"); got.err != nil {
+		t.Fatal(got.err)
+	}
+
 	one, _ := openStream(t, r, a, b, l)
 	ended := make(chan error, 1)
 	go func() {

@@ -1,5 +1,5 @@
-// Seats is examples/seats as services are written that keep everything in PostgreSQL: with the same
-// routes, for BenchmarkSeats to compare.
+// Command seats implements the routes of examples/seats as a conventional service that keeps all state in PostgreSQL.
+// BenchmarkSeats compares the two.
 package main
 
 import (

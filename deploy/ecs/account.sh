@@ -19,8 +19,8 @@ usage() {
 
 [ "${BASH_VERSINFO[0]}" -ge 4 ] || die "bash 4 or newer is required; got $BASH_VERSION (macOS: brew install bash)"
 
-# choose PROGRAM sets the variables that depend on the program.
-choose() {
+# select_program PROGRAM sets the variables that depend on the program.
+select_program() {
 	case ${1:-} in
 	bank) template=deploy/ecs/service.yaml executable=demo-bank public='' has_store=yes ;;
 	chat) template=deploy/ecs/chat.yaml executable=demo-chat public=yes has_store='' ;; # demo only
@@ -45,9 +45,9 @@ emulated() {
 		[ -n "${AWS_ENDPOINT_URL:-}${AWS_ENDPOINT_URL_ECR:-}$(aws configure get endpoint_url || true)" ]
 }
 
-# found COMMAND... prints the output of an aws command, or nothing if the resource does not exist. Always assign the output to a
+# aws_optional COMMAND... prints the output of an aws command, or nothing if the resource does not exist. Always assign the output to a
 # variable, because otherwise an error does not stop the calling script.
-found() {
+aws_optional() {
 	local response
 	if response=$("$@" --output text 2>&1); then
 		[ "$response" = None ] || echo "$response"
@@ -56,16 +56,16 @@ found() {
 	fi
 }
 
-declare -A known=()
-# know STACK caches the description of a stack for status, parameter and output. They print nothing if the stack does not exist.
-know() {
-	known[$1]=$(found aws cloudformation describe-stacks --stack-name "$1" --query "Stacks[0].[[['status','',StackStatus]],
+declare -A stacks=()
+# load_stack STACK caches the description of a stack for status, parameter and output. They print nothing if the stack does not exist.
+load_stack() {
+	stacks[$1]=$(aws_optional aws cloudformation describe-stacks --stack-name "$1" --query "Stacks[0].[[['status','',StackStatus]],
 		Parameters[].['parameter',ParameterKey,ParameterValue],Outputs[].['output',OutputKey,OutputValue]][]")
 }
-about() { awk -F '\t' -v kind="$2" -v name="${3:-}" '$1 == kind && $2 == name {print $3}' <<<"${known[$1]}"; }
-status() { about "$1" status; }
-parameter() { about "$1" parameter "$2"; }
-output() { about "$1" output "$2"; }
+stack_field() { awk -F '\t' -v kind="$2" -v name="${3:-}" '$1 == kind && $2 == name {print $3}' <<<"${stacks[$1]}"; }
+status() { stack_field "$1" status; }
+parameter() { stack_field "$1" parameter "$2"; }
+output() { stack_field "$1" output "$2"; }
 
 # run COMMAND... runs a command, unless this is a dry run.
 run() {
@@ -78,5 +78,5 @@ remove() {
 	run aws cloudformation delete-stack --stack-name "$1"
 	run aws cloudformation wait stack-delete-complete --stack-name "$1" ||
 		die "deleting the stack $1 failed; to see the cause, run: aws cloudformation describe-stack-events --stack-name $1"
-	known[$1]=''
+	stacks[$1]=''
 }

@@ -517,7 +517,7 @@ func (e *events[S, E]) run(ctx context.Context) {
 
 		known := e.last
 		e.catchUp(ctx)
-		// Poll in case the entity's owner sends no notifications; see docs/reference/formats.md.
+		// Poll in case the entity's owner sends no notification.
 		poll.Reset(watch.PollIn(soon || e.last > known))
 	}
 }

@@ -84,7 +84,7 @@ func (c *Cluster) reportSuspect(ctx context.Context, e protocol.Tell) bool {
 }
 
 // askWitness reports whether a member confirms that another one refuses connections. A node without the
-// service never confirms; see docs/reference/formats.md.
+// service never confirms.
 func (c *Cluster) askWitness(ctx context.Context, e protocol.AskWitness) bool {
 	payload, err := wire.EncodeSuspect(e.About)
 	if err != nil {

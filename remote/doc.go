@@ -30,8 +30,8 @@
 //	HTTP/2 preface ──> gRPC ──> stream holdfast.remote.v1.Lanes/Lane: a lane over gRPC
 //	anything else  ──> closed and counted, nothing else is affected
 //
-// A node opens its lanes as gRPC streams if Config.GRPC is set or the peer supports only gRPC (see
-// [Formats and protocols]), and as framed TCP connections otherwise. It always accepts both, so the setting
+// A node opens its lanes as gRPC streams if Config.GRPC is set or the peer supports only gRPC,
+// and as framed TCP connections otherwise. It always accepts both, so the setting
 // can change in a rolling update. Probes and raw streams never use gRPC.
 //
 // Every connection starts with a hello that contains the cluster, the protocol
@@ -97,8 +97,6 @@
 //  7. Neither malformed input nor a panic in a handler can crash the process.
 //  8. The certificate, key and CAs are reloaded from their files without a restart and
 //     without dropping a lane.
-//
-// [Formats and protocols]: https://github.com/holdfast-go/holdfast/blob/main/docs/reference/formats.md
 package remote
 
 // Tests for the statements in the package comment:

@@ -60,8 +60,8 @@ func (s idSet) without(id member.NodeID) idSet {
 func (d *FailureDetector) IsDead(id member.NodeID) bool { return d.dead.has(id) || d.refusing.has(id) }
 
 // Proved returns the nodes that are proved dead, in order. Only these are reported to other nodes, because
-// older nodes accept such a list as proof (see docs/reference/formats.md). The caller must not modify the
-// slice.
+// nodes before release 5 accept such a list as proof.
+// The caller must not modify the slice.
 func (d *FailureDetector) Proved() []member.NodeID { return d.dead }
 
 // Refusing returns the nodes whose latest probe was refused, in order. It is empty unless refusals

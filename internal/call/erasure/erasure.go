@@ -35,7 +35,7 @@ var (
 // SecretMethod is passed to persistence.Void to store a secret in an entity, as the reply of the command whose
 // ID the context has. The request is the secret, and the reply is its stored form. Using Void makes the call
 // fail immediately on a node that cannot store secrets, whereas a call of a new method would wait for a node
-// that has it; see docs/reference/formats.md.
+// that has it.
 var SecretMethod = &sharding.MethodDef{ //nolint:gochecknoglobals // it never changes
 	Name:          "holdfast.secret",
 	EncodeRequest: func(secret any) ([]byte, error) { return fmt.Append(nil, secret), nil },

@@ -35,7 +35,7 @@ const (
 func Conditional(id string) bool { return strings.HasPrefix(id, ConditionalPrefix) }
 
 // Optional reports whether an ID must be sent as optional_command_id, so that no node records it
-// unconditionally. The receiver may ignore that field (see docs/reference/formats.md), so the command must not
+// unconditionally. The receiver may ignore that field, so the command must not
 // be retried automatically.
 func Optional(id string) bool { return Conditional(id) && !strings.HasSuffix(id, signalSuffix) }
 

@@ -5,7 +5,7 @@
 //	route <── desk <── person     the desk passes that source on
 //
 // Package sharding gives each run of a handler a [Set], sends it with the reply, and adds it to the Set in the
-// caller's scope. For older nodes, see docs/reference/formats.md.
+// caller's scope.
 package provenance
 
 import (

@@ -164,10 +164,9 @@ type Request struct {
 	// takes it from its mailbox. It is zero for a call whose caller waits.
 	TellMillis uint32 `protobuf:"varint,13,opt,name=tell_millis,json=tellMillis,proto3" json:"tell_millis,omitempty"`
 	// The tenant for which the caller works, in the format of internal/call/tenant.
-	// See docs/reference/formats.md.
 	Tenant []byte `protobuf:"bytes,14,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	// Replaces command_id for a command of a Step or a reminder. The receiver records it only if the
-	// command changes the entity. See docs/reference/formats.md.
+	// command changes the entity.
 	OptionalCommandId string `protobuf:"bytes,15,opt,name=optional_command_id,json=optionalCommandId,proto3" json:"optional_command_id,omitempty"`
 	// Set with optional_command_id if the sender expects an update that leaves the state equal to run again.
 	// Otherwise the receiver records such an update as a change.
@@ -435,7 +434,6 @@ type Reply struct {
 	// Causes contains an 8-byte fingerprint for each error that the call's error wraps.
 	Causes []byte `protobuf:"bytes,9,opt,name=causes,proto3" json:"causes,omitempty"`
 	// The erasable data that the payload or the text may contain, in the format of internal/call/provenance.
-	// See docs/reference/formats.md.
 	Sources       []byte `protobuf:"bytes,10,opt,name=sources,proto3" json:"sources,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

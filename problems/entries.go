@@ -254,7 +254,7 @@ var catalog = []Entry{ //nolint:gochecknoglobals // a constant
 		Do:      "check the node's last log lines and exit code",
 		Over:    "another node has replaced it",
 		Then:    "If nodes of a new release die soon after starting, roll the release back. If no node replaces the dead one, the problem is reported for ten minutes.",
-		Avoid:   "The most common cause is running out of memory. Add memory, or [limit the entities in memory](write-an-entity.md#limit-the-memory). Package `app` sets Go's memory limit to 85% of the container's; other programs should set `GOMEMLIMIT` to that value.",
+		Avoid:   "The most common cause is running out of memory. Add memory, or [limit the entities in memory](write-an-entity.md#limit-the-memory). Package `app` derives Go's memory limit from the container's; other programs should [set `GOMEMLIMIT`](handle-overload.md#when-memory-is-short).",
 	},
 	{
 		Kind: NodeNotReady, Scope: Node, Level: Risk, Means: "A node is running but not ready",

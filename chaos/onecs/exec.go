@@ -53,7 +53,7 @@ func (t *Target) Kill(ctx context.Context, tasks ...string) error {
 	}
 	defer closeSessions(sessions)
 
-	// The container may stop before its confirmation is delivered, so only a rejection is conclusive.
+	// The container may stop before a slow session delivers the confirmation, so only a rejection is conclusive.
 	unconfirmed := awaitConfirmations(sessions)
 	if unconfirmed != nil && slices.ContainsFunc(sessions, (*session).hasFailed) {
 		return unconfirmed

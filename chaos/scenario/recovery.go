@@ -19,7 +19,7 @@ const (
 	// shorter, because those failures already are violations.
 	plannedFailureLimit = 30 * time.Second
 	// routingTimeout limits the wait for a load balancer to send connections to a new task.
-	routingTimeout = 3 * time.Minute
+	routingTimeout = 5 * time.Minute
 	// recoveryRequests is the number of consecutive requests that must succeed after a fault.
 	recoveryRequests = 60
 )
@@ -28,10 +28,10 @@ const (
 // For example, a connection attempt to a dead task hangs, and is refused only when the load balancer drops that target.
 // A platform can report that it has settled before it has noticed an exit, or before its load balancer has.
 func awaitRecovery(ctx context.Context, cfg Config, l *load.Load, kind nemesis.Kind) error {
+	awaitRouting(ctx, cfg)
+
 	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
 	defer cancel()
-
-	awaitRouting(ctx, cfg)
 
 	trait, _ := nemesis.TraitOf(kind)
 	started := time.Now()

@@ -22,6 +22,10 @@ const (
 	execAgentDelay = 15 * time.Second
 	// maxSessions limits the sessions of a task to which no client has connected yet.
 	maxSessions = 100
+	// outputDelay is the time from the start of a command until the SSM agent forwards its output.
+	outputDelay = time.Second
+	// sessionIdleTimeout is the time after which AWS closes a session whose agent has died.
+	sessionIdleTimeout = 20 * time.Minute
 )
 
 // describeExecAgent returns the status of a task's Exec agent, or "" if ECS Exec is disabled. l.mu must be held.
@@ -77,16 +81,36 @@ func (l *Lab) serveSession(w http.ResponseWriter, r *http.Request) {
 	}
 
 	l.logEvent(event{Event: "exec", Task: id, Detail: command})
-	if err := t.proc.RunSession(r.Context(), terminal{w}, strings.Fields(command)...); err != nil {
+	forwardAt := time.Now().Add(outputDelay)
+	awaitAgent := func() bool {
+		wait.Sleep(r.Context(), time.Until(forwardAt))
+		return !t.proc.Ended()
+	}
+	if err := t.proc.RunSession(r.Context(), terminal{w, awaitAgent}, strings.Fields(command)...); err != nil {
 		l.logEvent(event{Event: "exec", Task: id, Detail: "failed: " + err.Error()})
+		wait.Sleep(r.Context(), outputDelay) // a dying container kills the command before its own exit is visible
+	}
+
+	// Only the agent closes a session, and it dies with its container.
+	if !awaitAgent() {
+		l.logEvent(event{Event: "exec", Task: id, Detail: "hanging"})
+		wait.Sleep(r.Context(), sessionIdleTimeout)
 	}
 }
 
-// terminal sends output immediately, with the line endings of a terminal.
-type terminal struct{ w http.ResponseWriter }
+// terminal sends output with the line endings of a terminal.
+type terminal struct {
+	w http.ResponseWriter
+	// awaitAgent waits until the agent forwards output, and reports whether it is still running.
+	awaitAgent func() bool
+}
 
 // Write implements [io.Writer].
 func (t terminal) Write(b []byte) (int, error) {
+	if !t.awaitAgent() {
+		return len(b), nil
+	}
+
 	if _, err := t.w.Write(bytes.ReplaceAll(b, []byte("\n"), []byte("\r\n"))); err != nil {
 		return 0, err
 	}

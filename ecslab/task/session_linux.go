@@ -19,7 +19,10 @@ import (
 func (p *Process) RunSession(ctx context.Context, out io.Writer, args ...string) error {
 	options := []string{"-t", strconv.Itoa(p.PID()), "-m", "-n", "-u", "-i", "-p", "-r", "-w", "--"}
 	cmd := exec.CommandContext(context.WithoutCancel(ctx), "nsenter", append(options, args...)...)
-	cmd.Env, cmd.Stdout, cmd.Stderr, cmd.WaitDelay = p.order.Env, out, out, time.Second
+	cmd.Env = p.order.Env
+	cmd.Stdout = out
+	cmd.Stderr = out
+	cmd.WaitDelay = 3 * time.Second // out may delay the first write
 	if err := cmd.Start(); err != nil {
 		return err
 	}

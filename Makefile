@@ -104,7 +104,7 @@ chaos: build ## break a bank for MINUTES with faults that overlap, chosen by SEE
 	.bin/chaos run --scenario random --seed $(SEED) --minutes $(MINUTES) --rate $(RATE) --transfers $(CHAOS)
 
 chaos-report: need-go ## generate the table of chaos results from the stored reports
-	go run ./cmd/chaos report docs/reference/chaos --into docs/reference/chaos-results.md
+	go run ./cmd/chaos report docs/reference/chaos --runs --into docs/reference/tested.md
 
 demo: need-go ## start the bank on three nodes of this machine
 	go run ./cmd/demo-bank dev

@@ -8,5 +8,5 @@
 // Deprecated: Internal to Holdfast. Use the command "chaos test" or
 // [github.com/holdfast-go/holdfast/holdfasttest] to test your own service.
 //
-// [Chaos results]: https://github.com/holdfast-go/holdfast/blob/main/docs/reference/chaos-results.md
+// [Chaos results]: https://github.com/holdfast-go/holdfast/blob/main/docs/reference/tested.md#chaos-results
 package report

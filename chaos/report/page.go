@@ -34,6 +34,7 @@ func Page(r *Result) ([]byte, error) {
 		"round": round, "on": onWhat, "color": color, "trim": strings.TrimSpace, "keys": func(m map[string]int) []string {
 			return slices.SortedFunc(maps.Keys(m), func(a, b string) int { return cmp.Or(m[b]-m[a], strings.Compare(a, b)) })
 		},
+		"violations": formatViolations, "isRemark": isRemark, "isWarning": isWarning,
 		"isodate": func(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 MST") },
 	}).Parse(pageText)
 	if err != nil {

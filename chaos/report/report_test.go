@@ -99,7 +99,7 @@ func TestPageIsSelfContained(t *testing.T) {
 	}
 
 	r.Violations = []check.Violation{{Rule: check.NothingLost, About: "account 7", Text: "<lost>"}}
-	if page, err = Page(r); err != nil || !strings.Contains(string(page), "1 violations") || !strings.Contains(string(page), "&lt;lost&gt;") {
+	if page, err = Page(r); err != nil || !strings.Contains(string(page), ">1 violation<") || !strings.Contains(string(page), "&lt;lost&gt;") {
 		t.Errorf("a violation is not shown, or not escaped: %v", err)
 	}
 }

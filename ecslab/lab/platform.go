@@ -79,7 +79,7 @@ func (l *Lab) describe(t *instance) agent.Task {
 	}
 	gateway := vpc.Zone(t.task.Zone).Prefix().Addr().Next()
 	return agent.Task{
-		Region: s.Input.Region, Account: s.Input.Account, Cluster: s.Cluster, Service: s.Service.ServiceName, Family: s.Service.ServiceName,
+		Region: s.Input.Region, Account: s.Input.Account, Cluster: s.Cluster, Service: s.Service.ServiceName, Family: s.Task.Family,
 		ID: t.task.ID, Zone: vpc.Zone(t.task.Zone).Name(), Container: s.Container().Name, Image: t.revision.Image, Revision: t.task.Revision,
 		Addr: t.place.Addr, Gateway: gateway, Resolver: vpc.Resolver(), CPU: s.Task.CPU, Memory: s.Task.Memory,
 		KnownStatus: string(t.task.Status), DesiredStatus: desired, Health: string(t.task.Container), Created: t.created, Started: started, Spot: l.cfg.usesSpot(),
@@ -178,7 +178,7 @@ func (l *Lab) snapshot() *api.Snapshot {
 	out := &api.Snapshot{
 		Region: s.Input.Region, Account: s.Input.Account, Cluster: s.Cluster, Revisions: slices.Clone(l.revisions), Parameters: maps.Clone(l.parameters),
 		Service: api.Service{
-			Name: s.Service.ServiceName, Family: s.Service.ServiceName, Desired: c.Desired, MinimumPercent: c.MinimumPercent, MaximumPercent: c.MaximumPercent,
+			Name: s.Service.ServiceName, Family: s.Task.Family, Desired: c.Desired, MinimumPercent: c.MinimumPercent, MaximumPercent: c.MaximumPercent,
 			Breaker: c.Breaker, Rollback: c.Rollback, Grace: c.Grace, Events: slices.Clone(l.events), Tags: l.cfg.Tags, Deployments: l.deployments(),
 			Exec: bool(s.Service.EnableExecuteCommand),
 		},

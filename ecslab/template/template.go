@@ -176,6 +176,7 @@ func (s *Stack) addResource(name, kind string, properties any) error {
 	case "AWS::ECS::Cluster":
 		s.Cluster = s.Input.identity(name, kind)
 	case "AWS::ECS::TaskDefinition":
+		s.Task.Family = s.Input.Stack + "-" + name + "-x7Kq2LmP9aZc" // CloudFormation's default has a random suffix
 		return decode(properties, &s.Task)
 	case "AWS::ECS::Service":
 		return decode(properties, &s.Service)

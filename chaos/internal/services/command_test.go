@@ -42,6 +42,11 @@ func readBlock(t *testing.T, page, language string) string {
 	return match[1]
 }
 
+// readSharedFile returns the guide's file for shared entities.
+func readSharedFile(t *testing.T) string {
+	return regexp.MustCompile("(?m)^# @shared[^`]*").FindString(readFile(t, guide))
+}
+
 // project is a user's directory outside the checkout. It is also the first entry of PATH.
 type project struct {
 	dir string

@@ -37,3 +37,22 @@ func TestPlantedMistakes(t *testing.T) {
 		})
 	}
 }
+
+// Each mistake must be found in three of three runs with the guide's files and the default flags.
+func TestPlantedDataMistakes(t *testing.T) {
+	t.Parallel()
+	p := newPlantedProject(t)
+	p.writeFile(t, "chaos.http", readBlock(t, guide, "http"))
+	p.writeFile(t, "shared.http", readSharedFile(t))
+
+	for _, c := range []struct{ name, args, want string }{
+		{"misread-events", "chaos.http --update ./misread-events -- ./planted", `expected: [^\n]*"balance":100.*actual: +200 {"balance":0}`},
+		{"lost-update", "shared.http -- ./lost-update", `correct total: comparing the totals`},
+		{"stale-cache", "shared.http -- ./stale-cache", `correct total`},
+	} {
+		p.runCommand(t, "ln -s planted "+c.name)
+		repeatInParallel(t, c.name, 3, func(t *testing.T) {
+			p.checkVerdict(t, "chaos test "+c.args, 1, `VIOLATION.*`+c.want+`.*session: .*POST.*problems: .*log: +\S+node-\d+\.log`)
+		})
+	}
+}

@@ -89,10 +89,11 @@ func TestOwnServiceOnECS(t *testing.T) {
 	go func() { stopped <- l.Run(t.Context()) }()
 	t.Cleanup(func() { check(t, <-stopped) })
 	waittest.Nil(t, "the service", func() error { return l.Settled(t.Context()) })
-	_, err = l.Register("", nil)
-	check(t, err)
+	image.Name = "bank:next"
+	l.AddImage(image)
 
-	runScript(t, string(findInFile(t, guide, `(?m)^(chaos test .*--cluster.*)`)), "CLUSTER="+stack.Cluster, "ADDRESS=http://"+l.Endpoints()[0].String(),
+	script := string(findInFile(t, guide, "```sh\n([^`]*chaos test .*--cluster.*)"))
+	runScript(t, script+"\ngrep -q $IMAGE next.json", "IMAGE="+image.Name, "CLUSTER="+stack.Cluster, "ADDRESS=http://"+l.Endpoints()[0].String(),
 		"AWS_ENDPOINT_URL=http://"+vpc.API().String(), "AWS_REGION="+stack.Input.Region, "AWS_EC2_METADATA_DISABLED=true",
 		"AWS_ACCESS_KEY_ID=test", "AWS_SECRET_ACCESS_KEY=test", "no_proxy=*", "NO_PROXY=*")
 

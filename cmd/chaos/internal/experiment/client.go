@@ -23,6 +23,9 @@ import (
 // requestTimeout limits one attempt. A route may take 10 s to start a workflow, and then wait as long for its result.
 const requestTimeout = 30 * time.Second
 
+// anyNode selects a random endpoint for a request.
+const anyNode = -1
+
 // timeoutText matches the timeouts that handlers report with status 500.
 var timeoutText = regexp.MustCompile(`deadline exceeded|timed out|database is locked`)
 
@@ -37,6 +40,15 @@ type exchange struct {
 	pending bool
 	// timeout is set if a slow machine could have caused the failure.
 	timeout bool
+	// mayHaveRun is set if an error response states that the request may have changed something.
+	mayHaveRun bool
+	// history belongs to the session that has first sent the request, if any.
+	history *history
+}
+
+// isFinal reports whether the response describes the service's data, as opposed to a temporary condition.
+func (e *exchange) isFinal() bool {
+	return e.Good() && !e.pending && e.Status != http.StatusTooManyRequests
 }
 
 func (e *exchange) describeResponse() string {
@@ -49,7 +61,7 @@ func (e *exchange) describeResponse() string {
 func (e *exchange) newViolation(rule check.Rule, expected string) *violationError {
 	return &violationError{
 		rule: rule, request: e.request, node: e.By, expected: expected, actual: e.describeResponse(),
-		from: e.Sent, timeout: e.timeout,
+		from: e.Sent, timeout: e.timeout, history: e.history,
 	}
 }
 
@@ -61,16 +73,15 @@ func formatURL(e chaos.Endpoint) string {
 	return address
 }
 
-// sendRequest sends a request once, and records the outcome. It returns an error only if the run must stop.
-func (r *run) sendRequest(ctx context.Context, q *httpfile.Request) (*exchange, error) {
+// sendRequest sends a request once, to the endpoint with the given index or to anyNode. It returns an error only if the
+// run must stop.
+func (r *run) sendRequest(ctx context.Context, q *httpfile.Request, node int) (*exchange, error) {
 	e := &exchange{request: q, Record: load.Record{Kind: load.Kind(q.Method), Account: fmt.Sprintf("line %d", q.Line), Class: load.Failed}}
-	r.mu.Lock()
-	r.attempts++
-	e.N, e.Due, e.Sent = r.attempts, r.now(), r.now()
-	r.inFlight[e.N] = e.Sent
-	r.mu.Unlock()
+	e.N = int(r.attempts.Add(1))
+	e.Sent = r.now()
+	e.Due = e.Sent
 
-	err := r.roundTrip(ctx, e)
+	err := r.roundTrip(ctx, e, node)
 	e.Done = r.now()
 	if err != nil {
 		e.classifyError(err)
@@ -78,17 +89,36 @@ func (r *run) sendRequest(ctx context.Context, q *httpfile.Request) (*exchange, 
 		e.classifyResponse()
 	}
 
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	delete(r.inFlight, e.N)
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
 	if len(e.response.Body) > httpfile.MaxSize {
 		return nil, fmt.Errorf("the response to line %d exceeds 1 MiB", q.Line)
 	}
+	return e, nil
+}
 
+// sendLoad is like sendRequest, but records the attempt as a part of the load, and in its session's history.
+func (r *run) sendLoad(ctx context.Context, q *httpfile.Request, h *history) (*exchange, error) {
+	r.mu.Lock()
+	r.inFlight[q] = r.now()
+	r.mu.Unlock()
+
+	e, err := r.sendRequest(ctx, q, anyNode)
+
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.inFlight, q)
+	if err != nil {
+		return nil, err
+	}
+
+	e.history = h
+	h.addAttempt(e)
 	r.records = append(r.records, e.Record)
+	if !q.IsRead() {
+		r.recordWrite(e)
+	}
 	if e.Good() {
 		return e, nil
 	}
@@ -100,7 +130,7 @@ func (r *run) sendRequest(ctx context.Context, q *httpfile.Request) (*exchange, 
 	return e, r.retainExchange(&r.failures, e)
 }
 
-func (r *run) roundTrip(ctx context.Context, e *exchange) error {
+func (r *run) roundTrip(ctx context.Context, e *exchange, node int) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 
@@ -111,7 +141,10 @@ func (r *run) roundTrip(ctx context.Context, e *exchange) error {
 
 	// Without randomness, each line of a file could always go to the same node.
 	r.mu.Lock()
-	to := endpoints[r.random.IntN(len(endpoints))]
+	if node == anyNode {
+		node = r.random.IntN(len(endpoints))
+	}
+	to := endpoints[node%len(endpoints)] // a node may have exited
 	e.KeepAlive = r.random.IntN(2) == 0
 	r.mu.Unlock()
 
@@ -169,6 +202,7 @@ func (e *exchange) classifyResponse() {
 	}
 
 	e.Error = fmt.Sprintf("status %d", e.Status)
+	e.mayHaveRun = body.MayHaveRun != nil && *body.MayHaveRun
 	e.timeout = body.Retryable || timeoutText.MatchString(e.response.Body) ||
 		slices.Contains([]int{http.StatusRequestTimeout, http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout}, e.Status)
 	switch {

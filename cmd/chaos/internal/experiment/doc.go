@@ -5,5 +5,6 @@
 //
 // Only an error of the type violationError is blamed on the service. After any other error, the run is incomplete.
 // A slow machine must not cause violations, so a monitor records overloads. Such periods do not count towards the
-// time that the service gets to catch up, and they make a timeout inconclusive.
+// time that the service gets to catch up, and they make a timeout inconclusive. The run continues after such a timeout
+// in the load, because wrong data would still decide it.
 package experiment

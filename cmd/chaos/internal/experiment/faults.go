@@ -1,6 +1,7 @@
 package experiment
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,8 +19,12 @@ import (
 )
 
 const (
-	// recoveryPatience exceeds the two minutes for which a load balancer can send connections to a dead task.
-	recoveryPatience = 3 * time.Minute
+	// routingDelay is how long a load balancer may take to send connections to a new task.
+	routingDelay = 5 * time.Minute
+	// recoveryPatience also exceeds the two minutes for which a load balancer can send connections to a dead task.
+	recoveryPatience = routingDelay
+	// faultMargin extends the faults that take no time, so that requests can overlap with them.
+	faultMargin = time.Second
 	// localCalm and remoteCalm are how long all requests must succeed after a fault.
 	localCalm, remoteCalm = time.Second, 30 * time.Second
 	// remoteSettleTimeout is how long a platform may take to replace its tasks.
@@ -37,6 +42,9 @@ func isDisruptive(f nemesis.Fault) bool {
 	return !trait.Planned
 }
 
+// allowsMemoryState reports whether the plan suits services that lose their state in a crash.
+func (r *run) allowsMemoryState() bool { return !slices.ContainsFunc(r.Plan.Faults, isDisruptive) }
+
 func countDeployments(faults []nemesis.Fault) int {
 	return len(faults) - len(slices.DeleteFunc(slices.Clone(faults), isDeployment))
 }
@@ -49,19 +57,19 @@ func (r *run) describeVictims(d nemesis.Done) string {
 	return d.On
 }
 
+func (r *run) describeFault(d nemesis.Done) string {
+	return strings.TrimSuffix(fmt.Sprintf("fault %d of %d: %s, %s", d.N, len(r.Plan.Faults), d.Kind, r.describeVictims(d)), ", ")
+}
+
 // injectFaults runs the plan under load.
 func (r *run) injectFaults(ctx context.Context) error {
 	var current nemesis.Done
 	cfg := nemesis.Config{Target: r.Target, Plan: r.Plan, Now: r.now}
 	cfg.Begins = func(d nemesis.Done) {
-		name := fmt.Sprintf("fault %d of %d: %s, %s", d.N, len(r.Plan.Faults), d.Kind, r.describeVictims(d))
-		r.recordPhase(phase{from: d.From, name: strings.TrimSuffix(name, ", "), planned: !isDisruptive(d.Fault)})
+		r.recordPhase(phase{from: d.From, name: r.describeFault(d), planned: !isDisruptive(d.Fault)})
 		current = d
 	}
-	cfg.Settled = func(ctx context.Context) {
-		r.fail(r.awaitRecovery(ctx, current))
-		r.fail(r.checkProblems(ctx))
-	}
+	cfg.Settled = func(ctx context.Context) { r.fail(r.finishFault(ctx, current)) }
 	if r.nodes == nil {
 		cfg.SettleWithin = remoteSettleTimeout
 	}
@@ -79,7 +87,6 @@ func (r *run) injectFaults(ctx context.Context) error {
 	close(finish)
 	generator.Wait()
 
-	r.loadRecords = len(r.records)
 	for _, d := range done {
 		d.On = r.describeVictims(d)
 		if d.Error != "" {
@@ -88,7 +95,38 @@ func (r *run) injectFaults(ctx context.Context) error {
 		r.result.Faults = append(r.result.Faults, report.Fault{Done: d})
 		r.fail(r.checkCoverage(d))
 	}
-	return r.recordCheck(ctx, nil, "all responses are as expected, and no planned change fails a request")
+
+	if r.inconclusive != nil {
+		r.skipCheck(subjectResponses, "the machine was overloaded")
+		return nil
+	}
+	return r.recordCheck(ctx, nil, subjectResponses, "all responses are as expected, and no planned change fails a request; "+describeLateReads(r.lateReads.Load()))
+}
+
+// finishFault checks the service after a fault, and waits until the next one can start.
+func (r *run) finishFault(ctx context.Context, d nemesis.Done) error {
+	err := r.awaitRecovery(ctx, d, isDisruptive(d.Fault))
+	if err != nil && !isDisruptive(d.Fault) && r.postponeTimeout(ctx, err) == nil {
+		err = r.awaitRecovery(ctx, d, true)
+	}
+	if err != nil {
+		return err
+	}
+
+	if err := cmp.Or(r.postponeTimeout(ctx, r.checkProblems(ctx)), ctx.Err()); err != nil {
+		return err
+	}
+	if r.describeVictims(d) == "update" {
+		return r.checkUpdate(ctx, d.From)
+	}
+
+	// A task that is stopped before it has received traffic closes its port, and then refuses the load balancer's first
+	// connections. Responses do not identify their tasks, so only waiting can rule that out.
+	if r.nodes == nil && !isDeployment(d.Fault) && d.N < len(r.Plan.Faults) && r.Plan.Faults[d.N].Kind == nemesis.StopOne {
+		r.printProgress("waiting for the load balancer to add new tasks")
+		wait.Sleep(ctx, routingDelay-remoteCalm)
+	}
+	return nil
 }
 
 // checkCoverage returns an error unless a fault has happened under load.
@@ -97,16 +135,15 @@ func (r *run) checkCoverage(d nemesis.Done) error {
 		return fmt.Errorf("fault %d, %s, was skipped: %s", d.N, d.Kind, d.Missed)
 	}
 
-	// The margin is for faults that take no time.
-	if !slices.ContainsFunc(r.records, func(e load.Record) bool { return e.Done >= d.From-time.Second && e.Sent <= d.To+time.Second }) {
+	if !slices.ContainsFunc(r.records, func(e load.Record) bool { return e.Done >= d.From-faultMargin && e.Sent <= d.To+faultMargin }) {
 		return fmt.Errorf("fault %d, %s, happened without load; raise --rate", d.N, d.Kind)
 	}
 	return nil
 }
 
 // awaitRecovery waits until requests no longer fail, so that the failures of a fault are not attributed to the next one.
-// After a planned change, it checks that none has failed at all.
-func (r *run) awaitRecovery(ctx context.Context, d nemesis.Done) error {
+// Unless mayFail is set, it checks that none has failed at all.
+func (r *run) awaitRecovery(ctx context.Context, d nemesis.Done, mayFail bool) error {
 	calm := localCalm
 	if r.nodes == nil {
 		calm = remoteCalm
@@ -120,12 +157,13 @@ func (r *run) awaitRecovery(ctx context.Context, d nemesis.Done) error {
 		}
 
 		expected := "successful requests after the fault"
-		if !isDisruptive(d.Fault) {
+		if !mayFail {
 			window.From, expected = d.From, expectedInChange
 		}
 		if e := r.findFailure(window); e != nil {
 			v := e.newViolation(check.NoneFailed, expected)
-			v.from, v.transient = max(v.from, d.From), isDisruptive(d.Fault)
+			v.from = max(v.from, d.From)
+			v.transient = mayFail
 			return v
 		}
 		return r.awaitSettled(ctx)

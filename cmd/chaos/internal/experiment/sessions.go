@@ -19,6 +19,8 @@ const (
 	sessionPatience = 90 * time.Second
 	// maxSessions reduces the load if the service cannot keep up.
 	maxSessions = 200
+	// maxBurst limits the sessions that start simultaneously.
+	maxBurst = 5
 	// maxRetained limits the bytes that are kept for the audit.
 	maxRetained = 1 << 30
 )
@@ -29,16 +31,25 @@ func (r *run) generateLoad(ctx context.Context, finish <-chan struct{}) {
 	sessions.SetLimit(maxSessions)
 	defer sessions.Wait() //nolint:errcheck // errors stop the run
 
-	ticker := time.NewTicker(time.Duration(len(r.File.Templates)) * time.Second / time.Duration(r.Rate))
+	// Evenly spaced sessions would rarely use an entity concurrently. The bursts are small enough to leave no fault
+	// without load.
+	burst := 1
+	if r.File.HasSharedEntities() {
+		burst = min(max(r.Rate/len(r.File.Templates), 2), maxBurst)
+	}
+
+	ticker := time.NewTicker(time.Duration(burst*len(r.File.Templates)) * time.Second / time.Duration(r.Rate))
 	defer ticker.Stop()
 	for {
-		sessions.TryGo(func() error {
-			err := r.runSession(ctx, sessionPatience)
-			if v, ok := errors.AsType[*violationError](err); err != nil && (!ok || !v.abandoned) {
-				r.fail(err)
-			}
-			return nil
-		})
+		for range burst {
+			sessions.TryGo(func() error {
+				err := r.runSession(ctx, sessionPatience)
+				if v, ok := errors.AsType[*violationError](err); !ok || !v.abandoned {
+					r.fail(r.postponeTimeout(ctx, err))
+				}
+				return nil
+			})
+		}
 
 		select {
 		case <-ticker.C:
@@ -54,6 +65,7 @@ func (r *run) generateLoad(ctx context.Context, finish <-chan struct{}) {
 func (r *run) runSession(ctx context.Context, patience time.Duration) error {
 	session := r.File.NewSession(r.Secrets.Add)
 	finalReads := listFinalReads(r.File)
+	h := &history{}
 
 	var e *exchange
 	for _, template := range r.File.Templates {
@@ -67,13 +79,10 @@ func (r *run) runSession(ctx context.Context, patience time.Duration) error {
 			return v
 		}
 
-		err = r.retry(ctx, patience, func() (err error) {
-			e, err = r.sendRequest(ctx, q)
-			if err != nil {
-				return err
-			}
-			return e.verifyResponse()
-		})
+		if err := r.prepareTotals(ctx, q); err != nil {
+			return err
+		}
+		e, err = r.sendUntilExpected(ctx, q, h, patience)
 		if err != nil {
 			return err
 		}
@@ -92,6 +101,26 @@ func (r *run) runSession(ctx context.Context, patience time.Duration) error {
 		}
 	}
 	return nil
+}
+
+// sendUntilExpected sends a request of a session, and repeats it while that is safe and its response is not as expected.
+func (r *run) sendUntilExpected(ctx context.Context, q *httpfile.Request, h *history, patience time.Duration) (e *exchange, err error) {
+	wasWrong := false
+	err = r.retry(ctx, patience, func() (err error) {
+		e, err = r.sendLoad(ctx, q, h)
+		if err != nil {
+			return err
+		}
+
+		err = e.verifyResponse()
+		wasWrong = wasWrong || (err != nil && q.IsRead() && e.isFinal())
+		return err
+	})
+
+	if wasWrong {
+		r.lateReads.Add(1)
+	}
+	return e, err
 }
 
 // retainExchange appends e to a list. The caller must hold r.mu.

@@ -23,24 +23,24 @@ type unauthorizedError struct {
 // Unwrap returns the violation of one of the requests.
 func (e *unauthorizedError) Unwrap() error { return e.violationError }
 
-// summarizeRejections returns an [unauthorizedError] if any request was rejected. rejected[i] is the 401 for all[i], or nil.
-func summarizeRejections(all, rejected []*exchange) error {
+// summarizeRejections returns an [unauthorizedError] if any request was rejected. denied[i] is the 401 for all[i], or nil.
+func summarizeRejections(all, denied []*exchange) error {
 	acceptedLines := map[int]bool{}
 	for i, before := range all {
-		if rejected[i] == nil {
+		if denied[i] == nil {
 			acceptedLines[before.request.Line] = true
 		}
 	}
 
 	var e unauthorizedError
 	for i, before := range all {
-		if rejected[i] == nil {
+		if denied[i] == nil {
 			continue
 		}
 
 		e.originals = append(e.originals, before)
 		if !e.allSessions {
-			e.violationError = rejected[i].newViolation(ruleExpected, before.describeResponse())
+			e.violationError = denied[i].newViolation(ruleExpected, before.describeResponse())
 			e.original, e.cause, e.transient = before, causeExpiredToken, true
 			e.allSessions = !acceptedLines[before.request.Line]
 		}
@@ -54,21 +54,21 @@ func summarizeRejections(all, rejected []*exchange) error {
 
 // repeatUntilAuthorized is like repeatRequests, but retries the requests that get a 401, because logins may be in a view
 // that is behind. If some are never accepted, it returns the first error, because more tokens can expire in the meantime.
-func (r *run) repeatUntilAuthorized(ctx context.Context, all []*exchange, verify func(before, after *exchange) *violationError) error {
+func (r *run) repeatUntilAuthorized(ctx context.Context, all round) error {
 	var first *unauthorizedError
 	err := r.retry(ctx, catchUp, func() error {
-		err := r.repeatRequests(ctx, all, verify)
+		err := r.repeatRequests(ctx, all)
 		if e, ok := errors.AsType[*unauthorizedError](err); ok {
 			if first == nil {
 				first = e
 			}
 			first.allSessions = first.allSessions && len(e.originals) == len(first.originals)
-			all = e.originals
+			all.requests = e.originals
 		}
 		return err
 	})
 
-	if err == nil || ctx.Err() != nil {
+	if err == nil || first == nil || ctx.Err() != nil {
 		return err
 	}
 	return first

@@ -3,6 +3,7 @@ package httpfile
 import (
 	"fmt"
 	"net/http"
+	"os"
 	"strings"
 	"testing"
 )
@@ -22,6 +23,9 @@ func buildLast(f *File, body string) (text string, err error) {
 
 		s.Record(r, Message{http.Header{"Location": {"/orders/7"}, "Set-Cookie": {"sid=1; Path=/cart; Secure"}}, body})
 		text = fmt.Sprintf("%s %s %v %s", r.Method, r.Path, r.Header, r.Body)
+		for _, want := range r.Expect {
+			text += "expects " + want
+		}
 	}
 	return strings.TrimSpace(strings.Replace(text, " map[]", "", 1)), nil
 }
@@ -41,6 +45,10 @@ var accepted = [][2]string{
 	{login + "PUT /\n\n{{login.response.body.$['a b']}} {{login.response.body.items}}", `PUT / {{x}} [{"id":9007199254740993}]`},
 	{login + "GET {{login.response.headers.location}}/{{login.request.headers.X-Key}}", "GET /orders/7/k"},
 	{login + "GET /cart", "GET /cart map[Cookie:[sid=1]]"},
+	{"@n=1\n### @expect [{\n// \"a\": {{n}}\n\n// }]\n# a remark\nGET /", `GET / expects [{ "a": 1  }]`},
+	{"# @expect {\"a\":1\n# \"a\" is in cents\nGET /", `GET / expects {"a":1`},
+	{"### @status of the order\n# @shared = 1\n# @adds = 2\nGET /\n### @volatile data\n### @expected", "GET /"},
+	{"# @shared a\n@a=1\n### @adds -{{a}}.5 to $.b[0] in my sum\nPUT /\n###\n# @name my sum\nGET /{{a}}", "GET /1"},
 }
 
 var rejected = [][2]string{
@@ -65,7 +73,16 @@ var rejected = [][2]string{
 	{"@a={{a}}\nGET /{{a}}", "line 1: {{a}} depends on itself"},
 	{"@a=1\n@a=2\nGET /", "line 2: @a is already defined"},
 	{"GET /{{login.response.body.*}}\n###\n" + login, "line 1: no earlier request"},
-	{login + login, "line 5: @name"},
+	{login + login + "GET /{{login.response.body.*}}", "line 9: the requests in lines 2 and 6"},
+	{"# @expect {\n# a: 1\n# }\nGET /", "line 1: the lines of @expect"},
+	{"# @shared a\nGET /", "line 1: @shared must list variables"},
+	{"# @adds 1\nPUT /", "line 1: @adds must"},
+	{"# @adds 1 to $ in a\nPUT /", "line 1: no read has"},
+	{"# @adds 1/2 to $ in a\nPUT /", "line 1: the amount"},
+	{"# @adds 1 to $..b in a\nPUT /", "line 1: the path"},
+	{"# @name a\n# @adds 1 to $ in a\nGET /", "line 2: @adds must belong to a write"},
+	{"# @adds 1 to $ in a\nPUT /\n###\n# @name a\nGET /{{$guid}}", "line 1: the URL of a"},
+	{"# @adds 1 to $ in a\n" + login + "# @name a\nGET /{{login.response.body.*}}", "line 1: a is also sent before"},
 	{login + "GET /{{login.response.body.$..id}}", "line 5: the path"},
 	{"@a=" + strings.Repeat("x", 4000) + "\nGET /" + strings.Repeat("{{a}}", 300), "line 2: the text exceeds"},
 }
@@ -87,6 +104,47 @@ func TestRejectedSyntax(t *testing.T) {
 	for _, c := range rejected {
 		if _, err := Parse([]byte(c[0]), getenv); err == nil || !strings.Contains(err.Error(), c[1]) {
 			t.Errorf("%.80q: got %v, want %q", c[0], err, c[1])
+		}
+	}
+}
+
+func TestFilesFromEditors(t *testing.T) {
+	for name, want := range map[string]string{
+		"expect-several-lines": `GET /accounts/a expects { "balance": 100 }`,
+		"expect-on-separator":  `GET /accounts/a expects {"balance":100}`,
+		"query-not-encoded":    "?name=10%25%20off&city=Köln",
+		"form-not-encoded":     "text=5%25 interest&author=Zoë",
+		"variable-escapes":     `a,1\nb,2`,
+		"header-in-variable":   "line 4: a header's name cannot be a variable",
+		"name-with-spaces":     "POST /accounts",
+		"name-repeated":        "GET /accounts/b",
+		"keep-working":         "GET /log?from=a%2Fb&q=x+y expects [done]",
+	} {
+		data, err := os.ReadFile("testdata/" + name + ".http")
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		got := ""
+		f, err := Parse(data, getenv)
+		if err == nil {
+			got, err = buildLast(f, "")
+		}
+		if !strings.Contains(fmt.Sprint(got, err), want) {
+			t.Errorf("%s: got %q and %v, want %q", name, got, err, want)
+		}
+	}
+}
+
+func TestSharedVariableKeepsFirstValue(t *testing.T) {
+	f, err := Parse([]byte("# @shared a\n@a={{login.response.body.*}}\n@b={{login.response.body.*}}\n"+login+"GET /{{a}}/{{b}}"), getenv)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for _, body := range []string{"first", "second"} {
+		if got, err := buildLast(f, body); err != nil || got != "GET /first/"+body {
+			t.Errorf("got %q and %v, want GET /first/%s", got, err, body)
 		}
 	}
 }

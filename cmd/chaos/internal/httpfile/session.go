@@ -2,6 +2,7 @@ package httpfile
 
 import (
 	"encoding/base64"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -14,7 +15,10 @@ import (
 	"github.com/holdfast-go/holdfast/cmd/chaos/internal/redact"
 )
 
-var origin = regexp.MustCompile(`^(?i:https?://)?[^/?]*`)
+var (
+	origin  = regexp.MustCompile(`^(?i:https?://)?[^/?]*`)
+	percent = regexp.MustCompile(`%([[:xdigit:]]{2})?`)
+)
 
 // Message is the content of a request or a response.
 type Message struct {
@@ -31,6 +35,8 @@ type Request struct {
 	Path string
 	// Expect lists the values of @expect.
 	Expect []string
+	// Additions lists the values of @adds.
+	Additions []Addition
 
 	cookieURL *url.URL
 }
@@ -91,10 +97,21 @@ func (s *Session) Build(t *Template) (*Request, error) {
 	switch kind := strings.ToLower(r.Header.Get("Content-Type")); {
 	case strings.HasPrefix(kind, "application/x-www-form-urlencoded"):
 		r.Body = strings.ReplaceAll(r.Body, "\n&", "&")
+		if !json.Valid([]byte(r.Body)) { // curl sends JSON with this type
+			r.Body = escapePercents(r.Body)
+		}
 	case strings.HasPrefix(kind, "multipart/"):
 		r.Body = strings.ReplaceAll(r.Body+"\n", "\n", "\r\n")
 	case strings.HasPrefix(kind, "application/x-ndjson"):
 		r.Body += "\n"
+	}
+
+	for _, l := range t.adds {
+		a, err := s.buildAddition(t, l.text)
+		if err != nil {
+			return nil, l.wrapError(err)
+		}
+		r.Additions = append(r.Additions, a)
 	}
 
 	r.Expect, err = s.expandLines(t.expect)
@@ -107,7 +124,7 @@ func (r *Request) setPath(address string) error {
 		return errors.New("the URL must use http or https, and credentials must be in an Authorization header")
 	}
 
-	path := strings.ReplaceAll(strings.TrimPrefix(address[len(host):], "/"), " ", "%20")
+	path := escapeURL(strings.TrimPrefix(address[len(host):], "/"))
 	u, err := url.Parse("https://service.invalid/" + path)
 	if err != nil {
 		return fmt.Errorf("invalid URL: %w", errors.Unwrap(err))
@@ -115,6 +132,18 @@ func (r *Request) setPath(address string) error {
 
 	r.Path, r.cookieURL = u.RequestURI(), u
 	return nil
+}
+
+func escapeURL(text string) string { return strings.ReplaceAll(escapePercents(text), " ", "%20") }
+
+// escapePercents encodes the percent signs that do not start an escape sequence.
+func escapePercents(text string) string {
+	return percent.ReplaceAllStringFunc(text, func(match string) string {
+		if match == "%" {
+			return "%25"
+		}
+		return match
+	})
 }
 
 func (s *Session) addHeader(header http.Header, text string) error {

@@ -65,6 +65,8 @@ func (s *Session) expandText(text string) (string, error) {
 
 		if s.inSecret || redact.IsSensitive(name[strings.LastIndexByte(name, '.')+1:]) || environment.MatchString(name) {
 			s.addSecret(value)
+			s.addSecret(escapePercents(value))
+			s.addSecret(escapeURL(value))
 		}
 		if escape {
 			value = strings.ReplaceAll(url.QueryEscape(value), "+", "%20")
@@ -99,6 +101,8 @@ func (s *Session) resolveName(name string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("@%s in %w", name, definition.wrapError(err))
 	}
+
+	value = s.shareValue(name, value)
 	s.values[name] = &value
 	return value, nil
 }
@@ -134,6 +138,10 @@ func (s *Session) resolveSystemVariable(name string) (string, error) {
 }
 
 func (s *Session) resolveReference(request, side, part, path string) (string, error) {
+	if _, err := s.file.findTemplate(request); err != nil {
+		return "", err
+	}
+
 	message, sent := s.messages[request+"."+side]
 	steps, rooted := strings.CutPrefix(path, "$")
 	if !rooted {

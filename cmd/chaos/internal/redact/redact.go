@@ -17,20 +17,23 @@ const (
 
 	// minLength excludes values such as "1", which would also match parts of statuses and line numbers.
 	minLength = 4
+	number    = `-?\d[\d.eE+-]*`
 	names     = `(?i:authorization|auth\b|cookie|token|secret|passw|credential|signature|jwt|session|(?:api|access|private)[_-]?key)`
 )
 
 var (
 	sensitive = regexp.MustCompile(names)
-	jsonField = regexp.MustCompile(`("[\w-]*` + names + `[\w-]*"\s*:\s*)"(?:[^"\\]|\\.)*"`)
+	jsonField = regexp.MustCompile(`("[\w-]*` + names + `[\w-]*"\s*:\s*)(?:"(?:[^"\\]|\\.)*"|` + number + `)`)
 	parameter = regexp.MustCompile(`((?:` + names + `[\w-]*|[?&]key)=)(?:"[^"]*"|'[^']*'|[^\s&"]+)`)
 	userInfo  = regexp.MustCompile(`(://)[^\s/"]+@`)
 	webToken  = regexp.MustCompile(`eyJ[\w-]+\.[\w-]+\.[\w-]*`)
 
 	// quotedField matches a JSON field inside a string, as in a log line.
-	quotedField = regexp.MustCompile(`(\\"[\w-]*` + names + `[\w-]*\\"\s*:\s*)\\"(?:\\\\\\.|\\[^"]|[^"\\])*\\"`)
+	quotedField = regexp.MustCompile(`(\\"[\w-]*` + names + `[\w-]*\\"\s*:\s*)(?:\\"(?:\\\\\\.|\\[^"]|[^"\\])*\\"|` + number + `)`)
 	// compositeField matches a JSON field up to the start of its object or array.
 	compositeField = regexp.MustCompile(`"[\w-]*` + names + `[\w-]*"\s*:\s*[{\[]`)
+	// multipartField matches the boundary and the headers of a part of a multipart body.
+	multipartField = regexp.MustCompile(`(?m)^(--[^\r\n]+)\r?\n(?:[^\r\n]+\r?\n)*?[^\r\n]*;\s*(?i:name)="?[^";\r\n]*` + names + `.*\n(?:[^\r\n]+\r?\n)*\r?\n`)
 )
 
 // IsSensitive reports whether the name of a header, flag or variable suggests a credential.
@@ -84,6 +87,7 @@ func (s *Secrets) Remove(text string) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
+	text = maskMultipartFields(text)
 	text = maskCompositeFields(text) // while the JSON is still valid
 
 	// The longest values come first, because one can contain another.
@@ -114,5 +118,24 @@ func maskCompositeFields(text string) string {
 			return b.String()
 		}
 		text = text[start+len(value):]
+	}
+}
+
+// maskMultipartFields replaces the content of sensitive parts. One without a closing boundary extends to the end of text.
+func maskMultipartFields(text string) string {
+	var b strings.Builder
+	for {
+		match := multipartField.FindStringSubmatchIndex(text)
+		if match == nil {
+			return b.String() + text
+		}
+		b.WriteString(text[:match[1]] + Mask)
+
+		boundary := "\n" + strings.TrimSpace(text[match[2]:match[3]])
+		_, rest, found := strings.Cut(text[match[1]-1:], boundary)
+		if !found {
+			return b.String()
+		}
+		text = boundary + rest
 	}
 }

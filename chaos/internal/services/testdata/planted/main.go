@@ -1,5 +1,5 @@
 // Planted is a correct service, unless its executable has the name of a mistake. None of the mistakes shows while the
-// same three processes keep running.
+// same three processes keep running and each client has its own account.
 package main
 
 import (
@@ -14,6 +14,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"sync"
 	"syscall"
 	"time"
 
@@ -30,22 +31,61 @@ type Account struct {
 	Balance int `json:"balance"`
 }
 
-type Deposited struct{ Cents int }
+type Deposited struct{ Cents, Quantity int }
 
 var (
 	mistake = filepath.Base(os.Args[0])
 	seed    = maphash.MakeSeed()
 
-	accounts = persistence.NewType("account", func(a Account, e Deposited) Account { return Account{a.Balance + e.Cents} })
+	accounts = persistence.NewType("account", apply)
 	read     = persistence.Query(accounts, "read", func(a Account, _ struct{}) (Account, error) { return a, nil })
-	deposit  = persistence.Handle(accounts, chooseMethodName(),
-		func(_ Account, cents int) ([]Deposited, error) { return []Deposited{{cents}}, nil },
+	deposit  = persistence.Handle(accounts, chooseMethodName(), decideDeposit, func(a Account) Account { return a })
+	set      = persistence.Handle(accounts, "set",
+		func(a Account, balance int) ([]Deposited, error) { return decideDeposit(a, balance-a.Balance) },
 		func(a Account) Account { return a })
 	receipts = workflow.New("receipt", sendReceipt)
 
 	db        *sql.DB
 	accessLog *os.File
+	cache     sync.Map
 )
+
+func apply(a Account, e Deposited) Account {
+	if mistake == "misread-events" { // earlier builds have stored no quantity
+		e.Cents *= e.Quantity
+	}
+	return Account{a.Balance + e.Cents}
+}
+
+func decideDeposit(a Account, cents int) ([]Deposited, error) {
+	if a.Balance+cents < 0 {
+		return nil, sharding.Reject("not-enough-money")
+	}
+	if mistake == "misread-events" {
+		return []Deposited{{Cents: cents, Quantity: 1}}, nil
+	}
+	return []Deposited{{Cents: cents}}, nil
+}
+
+func readAddAndWrite(ctx context.Context, r sharding.Router, id string, cents int) (Account, error) {
+	a, err := read.Ask(ctx, r, id, struct{}{})
+	if err != nil {
+		return a, err
+	}
+	return set.Ask(ctx, r, id, a.Balance+cents)
+}
+
+func readThroughCache(ctx context.Context, r sharding.Router, id string, _ struct{}) (Account, error) {
+	if a, ok := cache.Load(id); ok {
+		return a.(Account), nil
+	}
+
+	a, err := read.Ask(ctx, r, id, struct{}{})
+	if err == nil {
+		cache.Store(id, a)
+	}
+	return a, err
+}
 
 func chooseMethodName() string {
 	if mistake == "renamed-method" {
@@ -99,8 +139,16 @@ func sumStatement(ctx context.Context, _ sharding.Router, id string, _ struct{})
 func routes(n *holdfast.Node) http.Handler {
 	m := api.New(n)
 	m.HandleFunc("POST /accounts", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintf(w, `{"id":%q}`, rand.Text()) })
-	api.Handle(m, "GET /accounts/{id}", read)
-	api.Handle(m, "POST /accounts/{id}/deposits", deposit)
+	if mistake == "stale-cache" {
+		api.HandleFunc(m, "GET /accounts/{id}", readThroughCache)
+	} else {
+		api.Handle(m, "GET /accounts/{id}", read)
+	}
+	if mistake == "lost-update" {
+		api.HandleFunc(m, "POST /accounts/{id}/deposits", readAddAndWrite)
+	} else {
+		api.Handle(m, "POST /accounts/{id}/deposits", deposit)
+	}
 	api.HandleFunc(m, "GET /statements/{id}", sumStatement)
 	api.Workflow(m, "/receipts/{id}", receipts)
 

@@ -1,0 +1,120 @@
+package httpfile
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+)
+
+var (
+	directive = regexp.MustCompile(`^[#/]+\s*(@[\w-]+)\s*(.*)$`)
+	// titleDirective matches the titles that are directives, as opposed to a title such as "@status of the order".
+	titleDirective = regexp.MustCompile(`^@(expect\b\s*[^\s-].*|status([\s,]+[2-4]\d\d)+|volatile|adds\s.*\$.*)$`)
+	placeholder    = regexp.MustCompile(`\{\{[^{}]*\}\}`)
+	// jsonLine matches the comments that can only be a part of a JSON value.
+	jsonLine = regexp.MustCompile(`^("[^"]*"\s*:|[}\]]+$)`)
+)
+
+func isComment(text string) bool {
+	return strings.HasPrefix(text, "#") || strings.HasPrefix(text, "//")
+}
+
+func trimComment(text string) string { return strings.TrimSpace(strings.TrimLeft(text, "#/ \t")) }
+
+// parseTitle applies a directive on a separator to the next request.
+func (p *parser) parseTitle(l line) error {
+	title := trimComment(l.text)
+	if !titleDirective.MatchString(title) {
+		return nil
+	}
+	return p.parseComment(line{l.number, "# " + title})
+}
+
+// parseComment applies a directive, such as @expect, to the current request. It ignores other comments.
+func (p *parser) parseComment(l line) error {
+	m := directive.FindStringSubmatch(l.text)
+	if m == nil {
+		return nil
+	}
+
+	t, name, value := p.current, m[1], m[2]
+	if value == "" && (name == "@expect" || name == "@status" || name == "@shared") {
+		return fmt.Errorf("%s needs a value", name)
+	}
+
+	switch {
+	case name == "@name":
+		t.name = strings.TrimLeft(value, "= \t")
+		return nil
+	case name == "@expect":
+		whole, err := joinExpectation(value, p.lines[l.number:])
+		if err != nil {
+			return err
+		}
+		t.expect = append(t.expect, line{l.number, whole})
+	case name == "@status":
+		for _, word := range splitList(value) {
+			status, err := strconv.Atoi(word)
+			if err != nil || status < 200 || status > 499 {
+				return fmt.Errorf("@status must list numbers from 200 to 499; got %q", word)
+			}
+			t.Statuses = append(t.Statuses, status)
+		}
+	case name == "@volatile":
+		t.Volatile = true
+
+	case name == "@note" || name == "@no-log" || name == "@no-redirect": // nothing is confirmed, logged or redirected anyway
+		return nil
+	case strings.HasPrefix(value, "="): // a variable that was commented out
+		return nil
+
+	case name == "@shared":
+		for _, variable := range splitList(value) {
+			p.file.shared = append(p.file.shared, line{l.number, variable})
+		}
+		return nil
+	case name == "@adds":
+		t.adds = append(t.adds, line{l.number, value})
+	default:
+		return fmt.Errorf("%s is not supported; use @name, @expect, @status, @volatile, @shared or @adds", name)
+	}
+
+	p.lastDirective = l
+	return nil
+}
+
+func splitList(text string) []string { return strings.Fields(strings.ReplaceAll(text, ",", " ")) }
+
+// joinExpectation returns the value of @expect, including the following comments if they complete its JSON. A fragment
+// that they do not continue, such as {"balance":100, is returned unchanged, and is then expected as text.
+func joinExpectation(first string, following []string) (string, error) {
+	text := placeholder.ReplaceAllString(first, "1")
+	if strings.IndexAny(text, "{[") != 0 || json.Valid([]byte(text)) {
+		return first, nil
+	}
+
+	parts := []string{first}
+	isContinued := false
+	for _, raw := range following {
+		next := strings.TrimSpace(raw)
+		if (next != "" && !isComment(next)) || directive.MatchString(next) {
+			break
+		}
+
+		next = trimComment(next)
+		parts = append(parts, next)
+		text += " " + placeholder.ReplaceAllString(next, "1")
+		if json.Valid([]byte(text)) {
+			return strings.Join(parts, " "), nil
+		}
+		isContinued = isContinued || jsonLine.MatchString(next)
+	}
+
+	if isContinued {
+		return "", errors.New("the lines of @expect are not valid JSON")
+	}
+	return first, nil
+}

@@ -5,12 +5,17 @@ import (
 	"log/slog"
 	"net/http"
 	"sync/atomic"
+	"time"
 
 	"github.com/holdfast-go/holdfast/httpapi"
 	"github.com/holdfast-go/holdfast/internal/call/connections"
 	"github.com/holdfast-go/holdfast/internal/node/balance"
+	"github.com/holdfast-go/holdfast/internal/platform/container"
 	"github.com/holdfast-go/holdfast/observe"
 )
+
+// backlogTimeout limits the time for accepting the connections that are queued when the port closes.
+const backlogTimeout = 2 * time.Second
 
 // application is the program's own HTTP server.
 type application struct {
@@ -34,6 +39,42 @@ func (n *Node) balanceSockets(ctx context.Context) error {
 		Self: n.Self().ID, Connections: connections.Of(n.app.sockets), PubSub: n.pubsub, Ready: n.management.Ready, Logger: n.cfg.Logger,
 	})
 	return nil
+}
+
+// configureShedding applies HTTP.ShedLoad and HTTP.MemoryLimit.
+func (n *Node) configureShedding() {
+	if n.cfg.HTTP == nil {
+		return
+	}
+
+	c := connections.Shedding{Enabled: n.cfg.HTTP.ShedLoad, MemoryLimit: n.cfg.HTTP.MemoryLimit}
+	if !n.deps.Simulated {
+		timing := n.cfg.Timing.WithDefaults()
+		c.Lateness = func() float64 {
+			return 1 - float64(time.Until(n.cluster.SessionEnds()))/float64(timing.SessionTTL-timing.Renew)
+		}
+		if c.Enabled && c.MemoryLimit == 0 {
+			c.MemoryLimit = container.ReadMemory(n.cfg.Task).ForGo
+		}
+	}
+	connections.Of(n.app.sockets).SetShedding(c)
+}
+
+// closeApplicationPort closes the port at shutdown. With ShedLoad, it first accepts the connections that are queued.
+func (n *Node) closeApplicationPort(ctx context.Context) error {
+	if n.cfg.HTTP != nil && n.cfg.HTTP.ShedLoad && n.APIAddr() != "" {
+		timeout := backlogTimeout
+		if deadline, ok := ctx.Deadline(); ok {
+			timeout = min(timeout, time.Until(deadline)/2)
+		}
+		connections.Of(n.app.sockets).AcceptBacklogUntil(time.Now().Add(timeout))
+	}
+	return n.app.unbind(ctx)
+}
+
+// countConnections returns the numbers of the port's HTTP connections, and of its WebSockets and streams.
+func (a *application) countConnections() (ordinary, longLived int) {
+	return connections.Of(a.sockets).Accepted(), a.sockets.Len()
 }
 
 // listen binds the port.

@@ -133,7 +133,9 @@ func (m *Mux) stream(w http.ResponseWriter, r *http.Request, f *feed, name strin
 
 	// The stream may outlive the request, so it has its own context. The registration lets the node close it.
 	ctx, cancel := context.WithCancel(context.Background())
-	registered, err := m.connections().Add(connections.Request{Route: routeOf(r), Reserve: connections.KernelReserve, Leave: func() { close(c.leave) }, Cut: cancel})
+	registered, err := m.connections().Add(connections.Request{
+		Route: routeOf(r), Reserve: connections.KernelReserve, InHandler: r.ProtoMajor > 1, Leave: func() { close(c.leave) }, Cut: cancel,
+	})
 	if err != nil {
 		cancel()
 		left()

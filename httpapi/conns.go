@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"context"
 	"crypto/tls"
 	"errors"
 	"io"
@@ -31,12 +30,8 @@ const (
 type conns struct {
 	net.Listener
 
-	idleTimeout, headerTimeout time.Duration // ServerConfig.IdleTimeout and ReadHeaderTimeout
-	// limits delays Accept while the process has no room for a connection. Canceling accepting interrupts that wait.
-	// limits may be nil.
-	limits        *connections.Registry
-	accepting     context.Context //nolint:containedctx // the lifetime of the listener
-	stopAccepting context.CancelFunc
+	idleTimeout, headerTimeout time.Duration         // ServerConfig.IdleTimeout and ReadHeaderTimeout
+	limits                     *connections.Registry // counts the connections; may be nil
 
 	mu       sync.Mutex
 	open     map[*conn]struct{}
@@ -45,16 +40,14 @@ type conns struct {
 
 // Accept implements net.Listener.
 func (s *conns) Accept() (net.Conn, error) {
-	if s.limits != nil {
-		s.limits.AwaitAccept(s.accepting)
-	}
 	accepted, err := s.Listener.Accept()
 	if err != nil {
 		return nil, err
 	}
 
-	c := &conn{Conn: accepted, conns: s, waiting: true, unused: true, lastActive: time.Now()}
+	c := &conn{Conn: accepted, conns: s, waiting: true, unused: true, idle: true, lastActive: time.Now()}
 	if s.limits != nil {
+		s.limits.AddAccepted(1)
 		s.limits.AddUnread(1)
 	}
 	s.mu.Lock()
@@ -63,12 +56,6 @@ func (s *conns) Accept() (net.Conn, error) {
 	c.stopping = s.stopping
 	s.open[c] = struct{}{}
 	return c, nil
-}
-
-// Close implements net.Listener.
-func (s *conns) Close() error {
-	defer s.stopAccepting()
-	return s.Listener.Close()
 }
 
 // stop makes each connection close if it is idle for shutdownIdleTimeout before it has sent a complete
@@ -101,12 +88,18 @@ func (s *conns) onStateChange(nc net.Conn, state http.ConnState) {
 
 	switch state {
 	case http.StateActive:
-		c.setWaiting(false)
+		c.setState(false, false)
 	case http.StateIdle:
 		// HTTP/2 shuts down with GOAWAY, and needs no header deadline.
-		c.setWaiting(encrypted == nil || encrypted.ConnectionState().NegotiatedProtocol != "h2")
+		c.setState(true, encrypted == nil || encrypted.ConnectionState().NegotiatedProtocol != "h2")
 	case http.StateHijacked, http.StateClosed:
-		c.setWaiting(false)
+		if s.limits != nil {
+			if c.isEvicted() {
+				s.limits.CountEviction()
+			}
+			s.limits.AddAccepted(-1)
+		}
+		c.setState(false, false)
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		delete(s.open, c)
@@ -126,6 +119,8 @@ type conn struct {
 	lastActive  time.Time // time of the accept, the last read or the last response
 	waiting     bool      // for a complete request header
 	unused      bool      // no bytes received yet
+	idle        bool      // no request is in progress or partly received
+	evicted     bool      // closes unless a request has just arrived
 	inFinalRead bool      // the final read is in progress
 	stopping    bool
 }
@@ -176,6 +171,8 @@ func (c *conn) applyDeadline() error {
 	switch {
 	case c.inFinalRead:
 		return nil
+	case c.evicted:
+		deadline = c.lastActive
 	case c.waiting && c.stopping:
 		deadline = c.lastActive.Add(shutdownIdleTimeout)
 	case c.unused:
@@ -188,7 +185,7 @@ func (c *conn) applyDeadline() error {
 func (c *conn) startFinalRead() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.waiting || c.inFinalRead {
+	if (!c.waiting && !c.evicted) || c.inFinalRead {
 		return false
 	}
 	c.inFinalRead = true
@@ -199,10 +196,14 @@ func (c *conn) startFinalRead() bool {
 func (c *conn) onData() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.waiting {
+	if !c.waiting && !c.idle {
 		return
 	}
+
 	c.lastActive = time.Now()
+	c.evicted = false
+	c.idle = !c.waiting // with HTTP/2, the data may be only a ping
+
 	// The header timeout starts with the first byte. Until then, the idle timeout applies.
 	if c.unused {
 		c.unused, c.deadline = false, c.lastActive.Add(c.conns.headerTimeout)
@@ -211,15 +212,19 @@ func (c *conn) onData() {
 	_ = c.applyDeadline() // fails only on a closed connection, which the next read reports
 }
 
-// setWaiting records whether the server is waiting for a request.
-func (c *conn) setWaiting(waiting bool) {
+// setState records whether the connection is idle, and whether the server is waiting for an HTTP/1 request.
+func (c *conn) setState(idle, waiting bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
+	c.idle = idle
 	c.waiting = waiting
-	if waiting {
+	if idle {
 		c.lastActive = time.Now()
 	}
-	if c.stopping {
+	if c.stopping || c.evicted {
+		c.inFinalRead = c.inFinalRead && !c.evicted
+		c.evicted = false
 		_ = c.applyDeadline() // as in onData
 	}
 }

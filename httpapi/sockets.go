@@ -89,7 +89,7 @@ func NewSockets(c SocketsConfig) (*Sockets, error) {
 // run out of file descriptors or to reach its Go memory limit. Near that limit, Add may
 // block for one garbage collection.
 func (s *Sockets) Add(leave, cut func()) (*Socket, error) {
-	conn, err := connections.Of(s).Add(connections.Request{Reserve: connections.KernelReserve, Leave: leave, Cut: cut})
+	conn, err := connections.Of(s).Add(connections.Request{Reserve: connections.KernelReserve, InHandler: true, Leave: leave, Cut: cut})
 	if err != nil {
 		return nil, err
 	}

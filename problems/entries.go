@@ -104,8 +104,8 @@ var catalog = []Entry{ //nolint:gochecknoglobals // a constant
 		Next:    "its shards move to other nodes if it fails to renew its session",
 		Do:      "holdfast drain {about}",
 		Over:    "{about} has enough CPU again",
-		Then:    "Add CPU, then run `holdfast uncordon`.",
-		Avoid:   "Reserve CPU for each node. With less than a quarter of a CPU, a node occasionally loses its session.",
+		Then:    "Add CPU, then run `holdfast uncordon`. If several nodes are starved, do not drain any; add nodes or CPU, or reduce the load.",
+		Avoid:   "Reserve CPU for each node, and set [`ShedLoad`](../reference/overload.md#traffic-spikes). With less than a quarter of a CPU, a node occasionally loses its session.",
 	},
 	{
 		Kind: RequestsFail, Scope: Node, Level: Partial, Means: "Most requests to a node are failing",
@@ -280,7 +280,7 @@ var catalog = []Entry{ //nolint:gochecknoglobals // a constant
 		Next:    "{about} evicts idle durable entities; if its memory still grows, the platform kills and replaces it",
 		Do:      "add memory or nodes, or limit the largest entity types",
 		Over:    "{about} has enough memory",
-		Then:    "If the entity types in the message are small, `/debug/pprof/heap` shows what uses the memory.",
+		Then:    "If the message shows thousands of connections or requests, set [`ShedLoad`](../reference/overload.md#traffic-spikes). If it shows no cause, `/debug/pprof/heap` shows what uses the memory.",
 		Avoid:   "[Limit the entities in memory](write-an-entity.md#limit-the-memory). If the program does not use package `app`, also set `GOMEMLIMIT`.",
 	},
 	{

@@ -11,8 +11,12 @@
 //
 // While memory is short, the registry also limits how many messages are handled concurrently, and delays the rest.
 //
-// A registry never closes a connection to make room for another. It asks clients to leave only in
+// A registry never closes a long-lived connection to make room for another. It asks clients to leave only in
 // [Registry.Drain] and [Registry.Shed].
+//
+// Ordinary connections and requests share those resources, so the registry admits them too. A [Listener] has idle
+// connections closed when descriptors run out. With [Shedding], it also does so when memory is short, and
+// [Registry.BeginRequest] paces and rejects requests.
 //
 // # Concurrency
 //

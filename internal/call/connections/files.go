@@ -74,3 +74,10 @@ func (f *files) tryAccept(unread int64) bool {
 	f.all++
 	return true
 }
+
+// shortage returns the number of descriptors that must be closed before tryAccept succeeds.
+func (f *files) shortage() int {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.all - (f.limit - f.reserveSize()) + 1
+}

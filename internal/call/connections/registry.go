@@ -29,6 +29,9 @@ type Registry struct {
 	// handshakes counts the calls of BeginHandshake that have not finished. unread counts the connections of the
 	// server whose first request has not been read.
 	handshakes, unread atomic.Int64
+	accepted           atomic.Int64
+	backlogUntil       atomic.Pointer[time.Time]
+	shed               shedder
 	files              files
 	work               work
 
@@ -40,6 +43,7 @@ type Registry struct {
 	mu       sync.Mutex
 	open     map[*Conn]struct{}
 	reserved int64  // the sum of Request.Reserve
+	handlers int    // the connections with Request.InHandler
 	changes  uint64 // counts additions and removals
 	draining bool
 	empty    chan struct{} // closed when open is empty and draining is set
@@ -59,6 +63,8 @@ type Request struct {
 	Route string
 	// Reserve is the memory in bytes that the connection needs in addition to that which it uses while idle.
 	Reserve int64
+	// InHandler is set if the HTTP handler may run for as long as the connection is open.
+	InHandler bool
 	// Leave asks the client to reconnect, and Cut closes the connection by force. Each is called at most once,
 	// must not block, and may be nil.
 	Leave, Cut func()
@@ -92,6 +98,9 @@ func (r *Registry) Add(q Request) (*Conn, error) {
 	if !draining && full == nil {
 		r.open[c] = struct{}{}
 		r.reserved += q.Reserve
+		if q.InHandler {
+			r.handlers++
+		}
 		r.changes++
 	}
 	r.mu.Unlock()
@@ -147,15 +156,15 @@ func (r *Registry) reject(route string, full *FullError) error {
 
 // usage describes the connections at one moment.
 type usage struct {
-	open, handshakes int
-	reserved         int64
-	changes          uint64
+	open, handshakes, handlers int
+	reserved                   int64
+	changes                    uint64
 }
 
 func (r *Registry) usage() usage {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return usage{len(r.open), int(r.handshakes.Load()), r.reserved, r.changes}
+	return usage{len(r.open), int(r.handshakes.Load()), r.handlers, r.reserved, r.changes}
 }
 
 // Done unregisters a connection that has closed. Later calls have no effect.
@@ -168,6 +177,9 @@ func (c *Conn) Done() {
 	}
 	delete(r.open, c)
 	r.reserved -= c.request.Reserve
+	if c.request.InHandler {
+		r.handlers--
+	}
 	r.changes++
 	if r.draining && len(r.open) == 0 {
 		close(r.empty)

@@ -99,9 +99,9 @@ func TestHandshakesUseMemory(t *testing.T) {
 func TestBurstWaitsForDescriptors(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newProcess(0, 0, 0, 1024)
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-		defer cancel()
-		for p.AwaitAccept(ctx); ctx.Err() == nil; p.AwaitAccept(ctx) {
+		l := p.Listen(t.Context(), nil, false, func() {})
+		time.AfterFunc(time.Minute, l.stopAccepting)
+		for l.awaitDescriptor(); l.open.Err() == nil; l.awaitDescriptor() {
 			p.AddUnread(1)
 		}
 		if _, err := p.Add(Request{}); err != nil || p.unread.Load() != 1024-64-20 {

@@ -128,6 +128,7 @@ func (w *Watch) All(ctx context.Context) problems.Report {
 	counts.add(own.Problems)
 	out.List = own.Merge(out.List)
 	counts.apply(out.Problems)
+	reviseStarved(out.Problems)
 
 	slices.Sort(out.Silent)
 	slices.SortFunc(out.Others, func(a, b problems.Member) int { return strings.Compare(a.Name, b.Name) })

@@ -146,6 +146,37 @@ func (p *pace) findProblems(_ context.Context, _ time.Time) []problems.Problem {
 	return nil
 }
 
+// checkPace reports a starved or late node. Its remedy depends on the other members' reports.
+func (w *Watch) checkPace(ctx context.Context, now time.Time) []problems.Problem {
+	found := w.pace.findProblems(ctx, now)
+	own := len(found)
+	if own == 0 {
+		return nil
+	}
+
+	for _, m := range w.otherMembers() {
+		found = append(found, w.lastReported(m.ID)...)
+	}
+	reviseStarved(found)
+	return found[:own]
+}
+
+// reviseStarved replaces the remedy if several nodes are starved, because draining one would add to the others' load.
+func reviseStarved(list []problems.Problem) {
+	var starved []*problems.Problem
+	for i := range list {
+		if list[i].Kind == problems.NodeStarved {
+			starved = append(starved, &list[i])
+		}
+	}
+
+	if len(starved) > 1 {
+		for _, p := range starved {
+			p.Do = "add nodes or CPU, or reduce the load: several nodes have too little CPU"
+		}
+	}
+}
+
 // adjustCount increases n while the condition holds, and decreases it otherwise.
 func adjustCount(n, looks int, so bool) int {
 	if so {

@@ -20,7 +20,7 @@ const (
 	manyReloads, reloadsOver = 10, 30 * time.Second
 )
 
-// checkMemory reports a node that is short of memory, with the entity types that use the most.
+// checkMemory reports a node that is short of memory, with the entity types that use the most and its clients.
 func (w *Watch) checkMemory(_ context.Context, now time.Time) []problems.Problem {
 	used, limit, limited := w.containerMemory()
 	gc, reloads, m := w.collector.cpuShare(), w.reloads.rate(now, w.cfg.Regions.Stats()), w.memoryUse()
@@ -44,6 +44,9 @@ func (w *Watch) checkMemory(_ context.Context, now time.Time) []problems.Problem
 	}
 	if len(largest) > 0 {
 		what += "; its largest entity types are " + strings.Join(largest, ", ")
+	}
+	if ordinary, longLived := w.cfg.Connections(); ordinary+longLived > 0 {
+		what += fmt.Sprintf("; HTTP connections: %d, requests in flight: %d, sockets and streams: %d", ordinary, w.cfg.Requests(), longLived)
 	}
 	return []problems.Problem{problems.New(problems.MemoryShort, w.self, "%s %s", w.self, what)}
 }

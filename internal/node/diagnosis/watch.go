@@ -66,6 +66,9 @@ type Config struct {
 	// Answers counts the recent responses of the application's server. failed counts those that
 	// indicate a faulty request or server.
 	Answers func() (all, failed int)
+	// Connections counts the open connections of that server, and Requests its requests in flight.
+	Connections func() (ordinary, longLived int)
+	Requests    func() int
 	// Gate limits the node's operations on the store. It may be nil.
 	Gate        *admission.Gate
 	Projections []projection.Hosted
@@ -164,7 +167,7 @@ func New(cfg Config) *Watch {
 		{find: w.checkHold},
 		{find: w.damaged.findProblems},
 		{find: w.checkStuckEntities},
-		{find: w.pace.findProblems},
+		{find: w.checkPace},
 		{find: (&waiting{regions: cfg.Regions, since: map[string]time.Time{}}).findProblems},
 		{find: w.busy.findProblems},
 		{find: w.checkOverload},

@@ -41,6 +41,10 @@ func flags(tb testing.TB, in reflect.Type) []Flag {
 			out = append(out, flags(tb, field.Type)...)
 			continue
 		}
+		if !field.IsExported() { // the parser ignores it too
+			continue
+		}
+
 		f := Flag{Default: field.Tag.Get("default"), Help: field.Tag.Get("help")}
 		name := "" // or what stands for it
 		for part := range strings.SplitSeq(field.Tag.Get("arg"), ",") {

@@ -32,3 +32,23 @@ func TestUpdateOfScaledService(t *testing.T) {
 		}
 	}
 }
+
+func TestUpdateKeepsShedLoad(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, "aws"), []byte(restoredAccount), 0o700); err != nil {
+		t.Fatal(err)
+	}
+
+	for _, c := range []struct{ before, args, want string }{
+		{"", "Image=bank:2", "ShedLoad=true enables it.*deployed Image=bank:2 ShedLoad=false Table"},
+		{"", "TableKey=arn:key", "deployed SecondTableKey=arn:key ShedLoad=false"},
+		{"", "ShedLoad=true", "deployed ShedLoad=true Table"},
+		{"ShedLoad true", "Image=bank:2", "deployed Image=bank:2 Table"},
+	} {
+		cmd := exec.CommandContext(t.Context(), "./up", "bank", c.args)
+		cmd.Env = append(os.Environ(), "PATH="+dir+":"+os.Getenv("PATH"), "STATE=Table bank DesiredCount 3", "SHED="+c.before)
+		if out, err := cmd.CombinedOutput(); !regexp.MustCompile("(?s)" + c.want).Match(out) {
+			t.Errorf("%s after %q: got %v, want %q:\n%s", c.args, c.before, err, c.want, out)
+		}
+	}
+}

@@ -71,6 +71,7 @@ spec:
             - {name: HOLDFAST_ZONE, valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}}
             - {name: HOLDFAST_DISCOVERY, value: "kubernetes:app.kubernetes.io/name=bank?port=management"}
             - {name: HOLDFAST_REQUIRED_CONTACT_POINTS, value: "1"} # the store prevents a second cluster
+            - {name: HOLDFAST_SHED_LOAD, value: "true"} # "false" disables the protection against traffic spikes
             - {name: HOLDFAST_STORE, value: "postgres://bank@postgres/bank?sslmode=disable"}
             - {name: PGPASSWORD_FILE, value: /etc/bank/password}
             - {name: HOLDFAST_MANAGEMENT_TOKEN_FILE, value: /etc/bank/token}

@@ -130,6 +130,21 @@ func TestChatTasksHaveDNSName(t *testing.T) {
 	}
 }
 
+func TestShedLoadIsOnByDefault(t *testing.T) {
+	for _, file := range []string{"service.yaml", "chat.yaml"} {
+		for want, given := range map[string]map[string]string{"true": nil, "": {"ShedLoad": "false"}} {
+			s, err := Load(deployed(t, file), Input{Parameters: parameters(given)})
+			if err != nil {
+				t.Fatal(err)
+			}
+			env, err := s.Environment(map[string]string{"HOLDFAST_CHAT_TOKEN_SECRET": "s"})
+			if got := env["HOLDFAST_SHED_LOAD"]; err != nil || got != want {
+				t.Errorf("%s with %v: got %q, %v, want %q", file, given, got, err, want)
+			}
+		}
+	}
+}
+
 func TestConditionsChoose(t *testing.T) {
 	s, err := Load(deployed(t, "service.yaml"), Input{Parameters: parameters(map[string]string{"Size": "large", "Spot": "true", "HttpApi": "true", "Store": "postgres://db/bank", "ManagementToken": "arn:x"})})
 	if err != nil {

@@ -70,6 +70,7 @@ func TestReportedCoverage(t *testing.T) {
 	constant := strings.ReplaceAll(ownAccount, "{{$guid}}", "7")
 	runBanks(t, []bankCase{
 		{name: "new IDs", file: ownAccount, want: `passed.*\d\d distinct writes, \d\d during faults.*0 reads were wrong at first.*</h1>\s*<p class="about"`},
+		{name: "no expectation", file: ownAccount, edits: []string{"@expect", "about"}, want: "passed.*on the new build, of which 0 have an @expect"},
 		{name: "constant IDs", file: constant, want: `passed.*1 distinct write, 0 during faults.*1 repeated write gets.*</h1>\s*<p class="missing">warning: no new write`},
 		{name: "constant IDs and login", file: "POST /login\n\n1\n###\n" + constant, want: "passed.*warning: no new write with an Idempotency-Key"},
 		{

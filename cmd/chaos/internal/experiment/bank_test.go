@@ -59,8 +59,8 @@ type bank struct {
 
 // call is a request to a bank. The amount of a read is zero.
 type call struct {
-	node, account, key string
-	amount             float64
+	node, user, account, key string
+	amount                   float64
 }
 
 func (*bank) Endpoints(context.Context) (all []chaos.Endpoint, _ error) {
@@ -77,7 +77,7 @@ func (b *bank) RoundTrip(r *http.Request) (*http.Response, error) {
 
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	status, body := b.serve(b, call{r.URL.Host, r.URL.Path, r.Header.Get("Idempotency-Key"), amount})
+	status, body := b.serve(b, call{r.URL.Host, r.Header.Get("User"), r.URL.RequestURI(), r.Header.Get("Idempotency-Key"), amount})
 
 	w := httptest.NewRecorder()
 	http.Error(w, body, status)

@@ -8,7 +8,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/holdfast-go/holdfast/chaos/check"
@@ -79,13 +78,10 @@ func (r *run) injectFaults(ctx context.Context) error {
 		return err
 	}
 
-	finish := make(chan struct{})
-	var generator sync.WaitGroup
-	generator.Go(func() { r.generateLoad(ctx, finish) })
+	r.startLoad(ctx)
 	done, err := runner.Run(ctx)
 	r.fail(err)
-	close(finish)
-	generator.Wait()
+	r.finishLoad()
 
 	for _, d := range done {
 		d.On = r.describeVictims(d)

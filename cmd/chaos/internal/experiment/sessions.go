@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -24,6 +25,18 @@ const (
 	// maxRetained limits the bytes that are kept for the audit.
 	maxRetained = 1 << 30
 )
+
+// startLoad runs sessions in the background until r.finishLoad is called.
+func (r *run) startLoad(ctx context.Context) {
+	finish := make(chan struct{})
+	var generator sync.WaitGroup
+	generator.Go(func() { r.generateLoad(ctx, finish) })
+
+	r.finishLoad = sync.OnceFunc(func() {
+		close(finish)
+		generator.Wait()
+	})
+}
 
 // generateLoad starts sessions at the configured rate until finish is closed or ctx is done, and waits for them.
 func (r *run) generateLoad(ctx context.Context, finish <-chan struct{}) {

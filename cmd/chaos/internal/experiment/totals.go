@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/holdfast-go/holdfast/chaos/check"
 	"github.com/holdfast-go/holdfast/chaos/load"
@@ -20,7 +21,8 @@ const (
 	ruleTotal check.Rule = "correct total"
 
 	causeWrongTotal = "a write was lost, overwritten by a concurrent one or applied twice, the node's response is stale, " +
-		"or the file's @adds do not describe all changes of this number"
+		"or the file's @adds do not describe all changes of this number\n" +
+		"if users or tenants have their own entities or keys at the same URL, end it with a fragment such as #{{user}}"
 )
 
 // total is a number that writes change by the amounts in their @adds.
@@ -36,7 +38,9 @@ type total struct {
 }
 
 // identifyTotal returns the key of an addition's total. It omits headers, because each session may have its own token.
-func identifyTotal(a httpfile.Addition) string { return a.Read.Path + " " + a.Field }
+func identifyTotal(a httpfile.Addition) string {
+	return a.Read.Path + "#" + a.Read.Fragment + " " + a.Field
+}
 
 // readValue returns the number in a response. A missing entity or field counts as zero.
 func (t *total) readValue(e *exchange) *big.Rat {
@@ -110,7 +114,7 @@ type tally struct {
 	// unit is the smallest magnitude among the amounts, and at most 1.
 	unit   big.Rat
 	counts [acknowledged + 1]int
-	// suspect is the write whose session a violation shows: the one with the most attempts.
+	// suspect is the write whose session a violation shows: one that may be partial, or else the one with the most attempts.
 	suspect *write
 }
 
@@ -126,7 +130,7 @@ func (t *tally) addWrite(w *write, amount *big.Rat) {
 	if size := new(big.Rat).Abs(amount); size.Sign() > 0 && size.Cmp(&t.unit) < 0 {
 		t.unit.Set(size)
 	}
-	if t.suspect == nil || w.attempts > t.suspect.attempts {
+	if t.suspect == nil || w.mayBePartial || (!t.suspect.mayBePartial && w.attempts > t.suspect.attempts) {
 		t.suspect = w
 	}
 }
@@ -143,8 +147,8 @@ func (t *tally) verifyRead(e *exchange) *violationError {
 	if t.low.Cmp(&t.high) != 0 {
 		want += " to " + formatNumber(&t.high)
 	}
-	v := e.newViolation(ruleTotal, fmt.Sprintf("%s is %s\ninitial value %s; writes: %d acknowledged, %d unknown, %d rejected",
-		t.field, want, formatNumber(t.readValue(t.start)), t.counts[acknowledged], t.counts[unknown], t.counts[rejected]))
+	v := e.newViolation(ruleTotal, fmt.Sprintf("%s is %s\ninitial value %s (status %d); writes: %d acknowledged, %d unknown, %d rejected",
+		t.field, want, formatNumber(t.readValue(t.start)), t.start.Status, t.counts[acknowledged], t.counts[unknown], t.counts[rejected]))
 	v.transient = true
 	v.history = t.suspect.history
 	v.cause = causeWrongTotal
@@ -180,12 +184,34 @@ func (r *run) tallyWrites() map[*exchange]*tally {
 }
 
 // verifyTotals waits until every node returns totals that the writes can explain. No session may be running.
-func (r *run) verifyTotals(ctx context.Context) error {
+func (r *run) verifyTotals(ctx context.Context, patience time.Duration) error {
 	tallies := r.tallyWrites()
 	reads := slices.SortedFunc(maps.Keys(tallies), func(a, b *exchange) int { return cmp.Compare(a.N, b.N) })
-	return r.repeatUntilAuthorized(ctx, round{requests: reads, everyNode: true, verify: func(start, e *exchange) *violationError {
+	return r.repeatUntilAuthorized(ctx, round{requests: reads, everyNode: true, patience: patience, verify: func(start, e *exchange) *violationError {
 		return tallies[start].verifyRead(e)
 	}})
+}
+
+// checkUpdatedTotals checks the totals on the new build, because the rollback would hide that it misreads them.
+// It suspends the load, because a wrong value could otherwise be mistaken for a view that is behind.
+func (r *run) checkUpdatedTotals(ctx context.Context) error {
+	r.mu.Lock()
+	hasTotals := len(r.totals) > 0
+	r.mu.Unlock()
+	if !hasTotals {
+		return nil
+	}
+
+	r.finishLoad()
+	r.startCheck(subjectUpdate, "comparing the totals with the writes on the new build")
+	if err := r.postponeUnauthorized(r.verifyTotals(ctx, sessionPatience)); err != nil {
+		return err
+	}
+
+	// The next fault needs writes, and sessions first wait for the initial values of any new totals.
+	r.startLoad(ctx)
+	wait.Sleep(ctx, auditDelay)
+	return nil
 }
 
 // checkTotals checks the totals after the faults.
@@ -196,7 +222,7 @@ func (r *run) checkTotals(ctx context.Context) error {
 	}
 
 	r.startCheck(subjectTotals, "comparing the totals with the writes")
-	if err := r.verifyTotals(ctx); err != nil {
+	if err := r.verifyTotals(ctx, catchUp); err != nil {
 		return r.postponeUnauthorized(err)
 	}
 

@@ -73,6 +73,65 @@ func TestCorrectTotals(t *testing.T) {
 	})
 }
 
+func TestTotalsOfUsers(t *testing.T) {
+	const file = `@user = {{$guid}}
+# @adds 100 to $.balance in account
+POST /me
+User: {{user}}
+Idempotency-Key: 1
+
+100
+###
+# @name account
+GET /me
+User: {{user}}
+`
+	scopeKeys := func(b *bank, q call) (int, string) {
+		q.key += q.user
+		return b.serveCorrectly(q)
+	}
+	scopeAccounts := func(b *bank, q call) (int, string) {
+		q.account += q.user
+		return scopeKeys(b, q)
+	}
+
+	runBanks(t, []bankCase{
+		{name: "own accounts", file: file, edits: []string{"GET /me", "GET /me#{{user}}"}, serve: scopeAccounts, want: `passed.*\d\d totals match the`},
+		{name: "own keys", file: file, edits: []string{"POST /me", "POST /me#{{user}}"}, serve: scopeKeys, want: `passed.*1 total matches the additions: \d+\d ack`},
+		{name: "no fragment", file: file, serve: scopeKeys, want: `failed.*initial value 0 \(status 404\).*#{{user}}`},
+	})
+}
+
+func TestPartialTransfer(t *testing.T) {
+	file := "# @status 409\n# @adds 100 to $.balance in other\n" + sharedAccount + "###\n# @name other\nGET /{{id}}#other\n"
+	edits := []string{"-150", "-1e9"}
+	runBanks(t, []bankCase{
+		{name: "may have run", file: file, edits: edits, serve: failWrites(409, `{"mayHaveRun":true}`), want: `passed.*warning: \d rejected write`},
+		{
+			name: "constant sum", file: sharedAccount, edits: []string{"@adds {{out}}", "@adds 0"}, want: `failed.*session:[^<]*status 409[^\n]*during fault 2`,
+			serve: func(b *bank, q call) (int, string) {
+				if q.amount >= 0 {
+					return b.serveCorrectly(q)
+				}
+				if b.changes == 2 && b.isFirst("debit") {
+					b.serveCorrectly(q)
+					return http.StatusConflict, `{"mayHaveRun":true}`
+				}
+				return http.StatusOK, ""
+			},
+		},
+		{name: "timeout", file: file, edits: edits, serve: failWrites(504, `{"mayHaveRun":true}`), want: `passed.*</h1>\s*<p class="about"`},
+	})
+}
+
+func TestSharedDirectivesInTitles(t *testing.T) {
+	const shared = "passed.*1 total matches"
+	runBanks(t, []bankCase{
+		{name: "directives", file: sharedAccount, edits: []string{"# @shared", "### @shared", "# @adds {{in}}", "### @adds {{in}}"}, want: shared},
+		{name: "prose", file: "### @shared by all users\n### @adds $5 to the account\n" + sharedAccount, want: shared},
+	})
+}
+
 func TestWrongTotals(t *testing.T) {
 	runBanks(t, []bankCase{
 		{name: "read, add and write", file: sharedAccount, edits: []string{"-150", "-1"}, want: `failed.*totals of shared entities +1 violation\n`, serve: func(b *bank, q call) (int, string) {
@@ -100,6 +159,12 @@ func TestWrongTotals(t *testing.T) {
 			name: "rejection with effect", file: sharedAccount, edits: []string{"@in =", "# @status 409\n@in ="},
 			serve: failWrites(409, `{"mayHaveRun":false}`), want: "failed.*correct total",
 		},
+		{name: "misread until the rollback", file: sharedAccount, edits: []string{"@id = {{$guid}}", "@id = old"}, want: "failed.*correct total.*new build", serve: func(b *bank, q call) (int, string) {
+			if q.amount == 0 && (b.changes == 1 || b.changes == 2) {
+				return http.StatusOK, fmt.Sprintf(`{"balance":%v}`, b.balances[q.account]-100)
+			}
+			return b.serveCorrectly(q)
+		}},
 		{name: "wrong field", file: sharedAccount, edits: []string{"$.balance", "$.cents"}, want: `no fault was injected.*contained a number at \$.cents`},
 	})
 }

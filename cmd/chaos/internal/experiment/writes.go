@@ -5,6 +5,7 @@ import (
 	"math/big"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/holdfast-go/holdfast/chaos/load"
@@ -23,7 +24,7 @@ const (
 
 // writeID is equal for the requests that must take effect only once in total.
 type writeID struct {
-	// keyed has the method, the path and the Idempotency-Key, if there is one.
+	// keyed has the method, the URL, the Idempotency-Key and the affected totals of a write with a key.
 	keyed string
 	// session and line identify any other write.
 	session *history
@@ -34,6 +35,8 @@ type writeID struct {
 type write struct {
 	attempts int
 	outcome  outcome
+	// mayBePartial is set if the service has rejected the write after it may have changed something.
+	mayBePartial bool
 	// amounts are the additions, by the keys of their totals.
 	amounts map[string]*big.Rat
 	history *history
@@ -42,10 +45,16 @@ type write struct {
 }
 
 func (e *exchange) identifyWrite() writeID {
-	if q := e.request; hasKey(q) {
-		return writeID{keyed: q.Method + " " + q.Path + " " + q.Header.Get("Idempotency-Key")}
+	q := e.request
+	if !hasKey(q) {
+		return writeID{session: e.history, line: q.Line}
 	}
-	return writeID{session: e.history, line: e.request.Line}
+
+	parts := []string{q.Method, q.Path, q.Fragment, q.Header.Get("Idempotency-Key")}
+	for _, a := range q.Additions {
+		parts = append(parts, identifyTotal(a))
+	}
+	return writeID{keyed: strings.Join(parts, " ")}
 }
 
 func (e *exchange) classifyWrite() outcome {
@@ -67,6 +76,7 @@ func (r *run) recordWrite(e *exchange) {
 	}
 
 	w.attempts++
+	w.mayBePartial = w.mayBePartial || (e.Class == load.Refused && e.mayHaveRun)
 	if w.accepted == 0 && e.Good() && e.Status < 400 {
 		w.accepted = e.Done
 	}
@@ -132,5 +142,20 @@ func (r *run) describeWrites() []report.Check {
 	case keyed > 0 && keyedInFaults == 0: // logins must not hide a constant key
 		lines = append(lines, report.Check{Name: WarningPrefix + "no new write with an Idempotency-Key" + remedy})
 	}
+
+	if n := r.countPartialWrites(); n > 0 {
+		lines = append(lines, report.Check{Name: WarningPrefix + formatCount(n, "rejected write has", "rejected writes have") +
+			` "mayHaveRun":true, so the totals allow a partial effect`})
+	}
 	return lines
+}
+
+// countPartialWrites returns the number of rejected writes that may have changed only some of their totals.
+func (r *run) countPartialWrites() (n int) {
+	for _, w := range r.outcomes {
+		if w.mayBePartial && w.outcome == unknown && len(w.amounts) > 1 {
+			n++
+		}
+	}
+	return n
 }

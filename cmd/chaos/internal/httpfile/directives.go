@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -12,7 +13,8 @@ import (
 var (
 	directive = regexp.MustCompile(`^[#/]+\s*(@[\w-]+)\s*(.*)$`)
 	// titleDirective matches the titles that are directives, as opposed to a title such as "@status of the order".
-	titleDirective = regexp.MustCompile(`^@(expect\b\s*[^\s-].*|status([\s,]+[2-4]\d\d)+|volatile|adds\s.*\$.*)$`)
+	// It includes any name with the arguments of @adds, so that a typo is reported.
+	titleDirective = regexp.MustCompile(`^@(expect\b\s*[^\s-].*|status([\s,]+[2-4]\d\d)+|volatile|\w+\s.*\sto\s+\$([.\[].*)?\s+in\s.*)$`)
 	placeholder    = regexp.MustCompile(`\{\{[^{}]*\}\}`)
 	// jsonLine matches the comments that can only be a part of a JSON value.
 	jsonLine = regexp.MustCompile(`^("[^"]*"\s*:|[}\]]+$)`)
@@ -27,10 +29,26 @@ func trimComment(text string) string { return strings.TrimSpace(strings.TrimLeft
 // parseTitle applies a directive on a separator to the next request.
 func (p *parser) parseTitle(l line) error {
 	title := trimComment(l.text)
-	if !titleDirective.MatchString(title) {
+	if !titleDirective.MatchString(title) && !p.isSharedDirective(title) {
 		return nil
 	}
 	return p.parseComment(line{l.number, "# " + title})
+}
+
+// isSharedDirective reports whether a title consists of @shared and variables of the file, which may be defined later.
+func (p *parser) isSharedDirective(title string) bool {
+	words := splitList(title)
+	if len(words) < 2 || words[0] != "@shared" {
+		return false
+	}
+
+	undefined := words[1:]
+	for _, raw := range p.lines {
+		if m := variableLine.FindStringSubmatch(strings.TrimSpace(raw)); m != nil {
+			undefined = slices.DeleteFunc(undefined, func(name string) bool { return name == m[1] })
+		}
+	}
+	return len(undefined) == 0
 }
 
 // parseComment applies a directive, such as @expect, to the current request. It ignores other comments.

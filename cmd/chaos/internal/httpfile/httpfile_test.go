@@ -76,6 +76,7 @@ var rejected = [][2]string{
 	{login + login + "GET /{{login.response.body.*}}", "line 9: the requests in lines 2 and 6"},
 	{"# @expect {\n# a: 1\n# }\nGET /", "line 1: the lines of @expect"},
 	{"# @shared a\nGET /", "line 1: @shared must list variables"},
+	{"### @add 1 to $.b in a\nPUT /", "line 1: @add is not supported"},
 	{"# @adds 1\nPUT /", "line 1: @adds must"},
 	{"# @adds 1 to $ in a\nPUT /", "line 1: no read has"},
 	{"# @adds 1/2 to $ in a\nPUT /", "line 1: the amount"},

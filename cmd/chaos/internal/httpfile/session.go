@@ -33,6 +33,8 @@ type Request struct {
 
 	// Path includes the query. The file's scheme and host are discarded.
 	Path string
+	// Fragment follows # in the URL, and is not sent. It distinguishes users or tenants that use the same path.
+	Fragment string
 	// Expect lists the values of @expect.
 	Expect []string
 	// Additions lists the values of @adds.
@@ -130,7 +132,9 @@ func (r *Request) setPath(address string) error {
 		return fmt.Errorf("invalid URL: %w", errors.Unwrap(err))
 	}
 
-	r.Path, r.cookieURL = u.RequestURI(), u
+	r.Path = u.RequestURI()
+	r.Fragment = u.Fragment
+	r.cookieURL = u
 	return nil
 }
 

@@ -20,6 +20,8 @@ const (
 	fewRequests = 64
 	// dropsPerTurn is the number of abandoned connections that may be closed in one turn.
 	dropsPerTurn = 32
+	// handshakeTurns is the cost of a TLS connection, whose handshake needs as much CPU time as several requests.
+	handshakeTurns = 8
 )
 
 // A Listener delays new connections while the process has no room for them. A burst then waits in the kernel's queue,
@@ -52,13 +54,23 @@ func (l *Listener) Accept() (net.Conn, error) {
 
 	for dropped := 0; ; dropped++ {
 		if dropped%dropsPerTurn == 0 {
-			r.shed.pacer.AwaitAccept(l.paced)
+			l.awaitTurn()
 		}
 		c, err := l.Listener.Accept()
 		if err != nil || !r.shouldDrop(l.open, func() bool { return IsAbandoned(c, l.encrypted) }) {
 			return c, err
 		}
 		_ = c.Close() // the client has left
+	}
+}
+
+func (l *Listener) awaitTurn() {
+	turns := 1
+	if l.encrypted {
+		turns = handshakeTurns
+	}
+	for range turns {
+		l.registry.shed.pacer.AwaitAccept(l.paced)
 	}
 }
 

@@ -12,13 +12,24 @@ const rateInterval = 5 * time.Second
 // A lane has the turns for one kind of work. Except for unpaced, its fields are guarded by Pacer.mu.
 type lane struct {
 	left    int       // the unused turns of this round
-	waiting list.List // of chan struct{}, in order of arrival
+	waiting list.List // of waiter, in order of arrival
 
 	// unpaced counts the callers that have passed without pacing since the time measured.
 	unpaced  atomic.Int64
 	measured time.Time
 	// rates has their number per second in the last two intervals. The later one may include the start of a spike.
 	rates [2]float64
+}
+
+type waiter struct {
+	turn  chan struct{}
+	since time.Time
+}
+
+// first returns the earliest waiter, which must exist.
+func (l *lane) first() waiter {
+	w, _ := l.waiting.Front().Value.(waiter)
+	return w
 }
 
 // take uses one of the round's remaining turns, and reports whether there was one.
@@ -34,9 +45,8 @@ func (l *lane) take() bool {
 func (l *lane) grant(turns int, elapsed time.Duration) {
 	l.left = max(turns, int(min(l.rates[0], l.rates[1])*elapsed.Seconds()))
 	for l.waiting.Len() > 0 && l.take() {
-		if turn, ok := l.waiting.Remove(l.waiting.Front()).(chan struct{}); ok {
-			close(turn)
-		}
+		close(l.first().turn)
+		l.waiting.Remove(l.waiting.Front())
 	}
 }
 

@@ -29,6 +29,8 @@ const (
 	relaxEvery, relaxSteps = time.Second, 8
 	// A round has acceptShare times as many turns for requests as for new connections.
 	acceptShare = 4
+	// longWait is the wait of requests from which existing connections have priority over new ones.
+	longWait = time.Second
 	// sustainedAfter is the duration from which pacing counts as sustained.
 	sustainedAfter = 3 * time.Second
 	// checkEvery limits the cost of reading the run queue, which locks the scheduler.
@@ -111,7 +113,7 @@ func (p *Pacer) tryTurn(l *lane) bool {
 func (p *Pacer) awaitTurn(ctx context.Context, l *lane) bool {
 	p.mu.Lock()
 	turn := make(chan struct{})
-	place := l.waiting.PushBack(turn)
+	place := l.waiting.PushBack(waiter{turn, time.Now()})
 	if !p.running {
 		p.running = true
 		go p.runRounds()
@@ -210,7 +212,7 @@ func (p *Pacer) grantTurns() bool {
 
 	turns := minTurns * p.scale << p.countDoublings()
 	p.requests.grant(turns, elapsed)
-	if p.requests.waiting.Len() > 0 {
+	if p.requests.waiting.Len() > 0 && time.Since(p.requests.first().since) >= longWait {
 		p.accepts.grant(p.scale, elapsed) // more connections would only lengthen the queue
 	} else {
 		p.accepts.grant(turns/acceptShare, elapsed)

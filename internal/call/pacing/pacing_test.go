@@ -142,6 +142,31 @@ func TestEarlierRateIsAdmitted(t *testing.T) {
 	})
 }
 
+// Clients that keep a short queue filled must not lock out new ones.
+func TestConnectionsYieldOnlyToLongQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t, true, conditions{0.5, 256, 2})
+		n.offer(t.Context(), 2000)
+
+		var accepted atomic.Int64
+		go func() {
+			for t.Context().Err() == nil {
+				n.AwaitAccept(t.Context())
+				accepted.Add(1)
+			}
+		}()
+
+		for _, want := range []int64{minTurns / acceptShare, 1} {
+			accepted.Store(0)
+			n.countAfter(round)
+			if got := accepted.Load(); got != want {
+				t.Errorf("got %d connections in a round, want %d", got, want)
+			}
+			n.countAfter(longWait)
+		}
+	})
+}
+
 func TestCanceledCallersUseNoTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, true, conditions{0.5, 256, 2})

@@ -81,20 +81,21 @@ func (l *Lab) serveSession(w http.ResponseWriter, r *http.Request) {
 	}
 
 	l.logEvent(event{Event: "exec", Task: id, Detail: command})
+	ctx := r.Context()
 	forwardAt := time.Now().Add(outputDelay)
 	awaitAgent := func() bool {
-		wait.Sleep(r.Context(), time.Until(forwardAt))
+		wait.Sleep(ctx, time.Until(forwardAt))
 		return !t.proc.Ended()
 	}
-	if err := t.proc.RunSession(r.Context(), terminal{w, awaitAgent}, strings.Fields(command)...); err != nil {
+	if err := t.proc.RunSession(ctx, terminal{w, awaitAgent}, strings.Fields(command)...); err != nil {
 		l.logEvent(event{Event: "exec", Task: id, Detail: "failed: " + err.Error()})
-		wait.Sleep(r.Context(), outputDelay) // a dying container kills the command before its own exit is visible
+		wait.Sleep(ctx, outputDelay) // a dying container kills the command before its own exit is visible
 	}
 
 	// Only the agent closes a session, and it dies with its container.
 	if !awaitAgent() {
 		l.logEvent(event{Event: "exec", Task: id, Detail: "hanging"})
-		wait.Sleep(r.Context(), sessionIdleTimeout)
+		wait.Sleep(ctx, sessionIdleTimeout)
 	}
 }
 

@@ -69,7 +69,7 @@ func TestMain(m *testing.M) {
 	}
 
 	if err := runProcess(text); err != nil {
-		slog.Error("the nodes have failed", slog.Any("error", err))
+		_, _ = fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
 }
@@ -131,7 +131,8 @@ func startNode(o options) (_ *holdfast.Node, err error) {
 func routes(node *holdfast.Node) http.Handler {
 	var events, unready atomic.Int64
 	// The port may be rejecting requests, so a signal releases the polls.
-	release, _ := signal.NotifyContext(context.Background(), syscall.SIGUSR1)
+	signaled, _ := signal.NotifyContext(context.Background(), syscall.SIGUSR1)
+	release := signaled.Done()
 
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		n, _ := strconv.Atoi(r.URL.RawQuery)
@@ -144,7 +145,7 @@ func routes(node *holdfast.Node) http.Handler {
 				go compute(time.Hour)
 			}
 		case "/wait":
-			<-release.Done()
+			<-release
 		case "/upload":
 			_, _ = io.Copy(io.Discard, r.Body)
 		case "/stop":

@@ -94,7 +94,7 @@ func (r *run) injectFaults(ctx context.Context) error {
 
 	if r.inconclusive != nil {
 		r.skipCheck(subjectResponses, "the machine was overloaded")
-		return nil
+		return nil //nolint:nilerr // the verdict reports it after the checks of the data
 	}
 	return r.recordCheck(ctx, nil, subjectResponses, "all responses are as expected, and no planned change fails a request; "+describeLateReads(r.lateReads.Load()))
 }

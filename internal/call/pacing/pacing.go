@@ -29,6 +29,8 @@ const (
 	relaxEvery, relaxSteps = time.Second, 8
 	// A round has acceptShare times as many turns for requests as for new connections.
 	acceptShare = 4
+	// A burst gets 1/rescueShare of the turns while the session is about to expire, because an election needs short rounds.
+	rescueShare = 4
 	// longWait is the wait of requests from which existing connections have priority over new ones.
 	longWait = time.Second
 	// sustainedAfter is the duration from which pacing counts as sustained.
@@ -199,18 +201,22 @@ func (p *Pacer) runRounds() {
 
 // grantTurns starts a round, and reports whether callers are still waiting.
 func (p *Pacer) grantTurns() bool {
-	critical := p.conf.Lateness() >= criticalAt
+	lateness := p.conf.Lateness()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 
 	// The earlier rate is too high if the requests have become more expensive.
 	elapsed := min(time.Since(p.granted), relaxEvery)
-	if critical {
+	if lateness >= criticalAt {
 		elapsed = 0
 	}
 	p.granted = time.Now()
 
 	turns := minTurns * p.scale << p.countDoublings()
+	if p.burst && lateness >= criticalAt {
+		turns /= rescueShare
+	}
+
 	p.requests.grant(turns, elapsed)
 	if p.requests.waiting.Len() > 0 && time.Since(p.requests.first().since) >= longWait {
 		p.accepts.grant(p.scale, elapsed) // more connections would only lengthen the queue

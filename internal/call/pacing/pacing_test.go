@@ -72,6 +72,7 @@ func TestStartConditions(t *testing.T) {
 		"busy and late":              {conditions{0.5, 256, 2}, minTurns},
 		"one processor":              {conditions{0.5, 256, 1}, minTurns},
 		"burst":                      {conditions{0, burstQueue, 2}, minTurns},
+		"burst without a session":    {conditions{1, burstQueue, 2}, minTurns / rescueShare},
 		"short queue for many cores": {conditions{0.5, 2000, 16}, all},
 		"long queue for many cores":  {conditions{0.5, 2048, 16}, 8 * minTurns},
 	} {

@@ -27,7 +27,7 @@ type Shedding struct {
 	// MemoryLimit is the memory in bytes that the process may use, or 0 for no limit. It can differ from the Go memory
 	// limit, which may be only a target for the garbage collector.
 	MemoryLimit int64
-	// Lateness is described at [pacing.Config]. If it is nil, requests are never paced.
+	// Lateness is described at [pacing.Config]. It is nil in simulations, which never pace requests.
 	Lateness func() float64
 }
 
@@ -62,6 +62,10 @@ func (r *Registry) SetShedding(c Shedding) {
 	}
 	if c.Lateness == nil {
 		return
+	}
+
+	if c.Enabled && c.MemoryLimit == 0 {
+		r.Logger.Warn("HTTP.ShedLoad cannot protect the memory without a limit: set HTTP.MemoryLimit, or limit the container's memory")
 	}
 
 	r.shed.pacer = pacing.New(pacing.Config{Enabled: c.Enabled, Lateness: c.Lateness, OnStart: func() {

@@ -151,6 +151,18 @@ const (
 // RefusedPaths is the script in which connections are refused on arbitrary paths.
 const RefusedPaths = "connections are refused between some members"
 
+// withSettledVoters delays a script until the leader has promoted all voters. A new cluster serves calls before that,
+// but its generation may not yet survive the loss of a member.
+func withSettledVoters(play func(*world)) func(*world) {
+	return func(w *world) {
+		w.needsVoters = true
+		w.awaitLive(5*time.Second, "ready to lose a voter", func() {
+			w.needsVoters = false
+			play(w)
+		})
+	}
+}
+
 // survivesRefusals refuses the connections of a host, and checks that the generation and the given
 // processes outlive that.
 func (w *world) survivesRefusals(h *host, dir direction, healthy []*proc) {

@@ -34,21 +34,21 @@ var (
 	db       *pgxpool.Pool
 )
 
-// refusal is an answer to the client, with its status.
-type refusal struct {
+// rejection is an error response, with its HTTP status.
+type rejection struct {
 	Status int    `json:"status"`
 	Code   string `json:"code"`
 	Detail string `json:"detail,omitempty"`
 }
 
-func (r *refusal) Error() string { return r.Code + ": " + r.Detail }
+func (r *rejection) Error() string { return r.Code + ": " + r.Detail }
 
 var (
-	errNoShow     = &refusal{404, "no-such-show", ""}
-	errNoCustomer = &refusal{404, "no-such-customer", ""}
-	errNoPurchase = &refusal{404, "no-such-purchase", ""}
-	errExpired    = &refusal{409, "hold-expired", ""}
-	errDeclined   = &refusal{402, "card-declined", ""}
+	errNoShow     = &rejection{404, "no-such-show", ""}
+	errNoCustomer = &rejection{404, "no-such-customer", ""}
+	errNoPurchase = &rejection{404, "no-such-purchase", ""}
+	errExpired    = &rejection{409, "hold-expired", ""}
+	errDeclined   = &rejection{402, "card-declined", ""}
 )
 
 func main() {
@@ -95,7 +95,7 @@ func serve[Q, R any](f func(r *http.Request, q Q) (R, error)) http.HandlerFunc {
 			dec := json.NewDecoder(http.MaxBytesReader(w, r.Body, 64<<10))
 			dec.DisallowUnknownFields()
 			if bad := dec.Decode(&q); bad != nil {
-				err = &refusal{400, "bad-body", bad.Error()}
+				err = &rejection{400, "bad-body", bad.Error()}
 			}
 		}
 
@@ -104,10 +104,10 @@ func serve[Q, R any](f func(r *http.Request, q Q) (R, error)) http.HandlerFunc {
 		}
 		status := http.StatusOK
 		if err != nil {
-			no, ok := errors.AsType[*refusal](err)
+			no, ok := errors.AsType[*rejection](err)
 			if !ok {
 				log.Print(err)
-				no = &refusal{500, "internal", ""}
+				no = &rejection{500, "internal", ""}
 			}
 			status, out = no.Status, no
 		}
@@ -128,7 +128,7 @@ type show struct {
 
 func openShow(r *http.Request, s show) (show, error) {
 	if s.Name == "" || s.Price <= 0 || s.Seats < 1 || s.Seats > 20_000 {
-		return s, &refusal{422, "bad-show", "it needs a name, a price and 1 to 20000 seats"}
+		return s, &rejection{422, "bad-show", "it needs a name, a price and 1 to 20000 seats"}
 	}
 	ctx := r.Context()
 	err := pgx.BeginFunc(ctx, db, func(tx pgx.Tx) error {
@@ -144,7 +144,7 @@ func openShow(r *http.Request, s show) (show, error) {
 
 	now, err := describe(r, struct{}{})
 	if err == nil && (now.Name != s.Name || now.Price != s.Price || now.Seats != s.Seats) {
-		err = &refusal{409, "show-exists", ""}
+		err = &rejection{409, "show-exists", ""}
 	}
 	return now, err
 }
@@ -186,7 +186,7 @@ type hold struct {
 	Until time.Time `json:"until"`
 }
 
-// reserve holds seats, once for each id of a hold.
+// reserve holds seats. It is idempotent for each hold ID.
 func reserve(ctx context.Context, w wish) (h hold, err error) {
 	err = pgx.BeginFunc(ctx, db, func(tx pgx.Tx) error {
 		var price, free int
@@ -208,7 +208,7 @@ func reserve(ctx context.Context, w wish) (h hold, err error) {
 			return err
 		}
 		if len(seats) == 0 || len(seats) < want {
-			return &refusal{409, "seats-taken", fmt.Sprintf("%d seats are free", free)}
+			return &rejection{409, "seats-taken", fmt.Sprintf("%d seats are free", free)}
 		}
 
 		h = hold{w.Hold, seats, len(seats) * price, time.Now().Add(10 * time.Minute)}
@@ -250,7 +250,7 @@ type customer struct {
 
 func register(r *http.Request, c customer) (struct{}, error) {
 	if c.Name == "" || c.Email == "" {
-		return struct{}{}, &refusal{422, "name-and-email-needed", ""}
+		return struct{}{}, &rejection{422, "name-and-email-needed", ""}
 	}
 	_, err := db.Exec(r.Context(), `INSERT INTO customer VALUES ($1, $2, $3) ON CONFLICT (id) DO UPDATE SET name = $2, email = $3`, r.PathValue("id"), c.Name, c.Email)
 	return struct{}{}, err

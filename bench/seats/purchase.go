@@ -13,7 +13,7 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// purchase begins one and takes it as far as it goes. What a crash interrupts is taken up by work.
+// purchase records a purchase and runs its steps. If the process crashes, work resumes them.
 func purchase(r *http.Request, w wish) (ticket, error) {
 	id := r.PathValue("id")
 	made, err := db.Exec(r.Context(), `INSERT INTO purchase (id, wish) VALUES ($1, $2) ON CONFLICT DO NOTHING`, id, w)
@@ -26,7 +26,7 @@ func purchase(r *http.Request, w wish) (ticket, error) {
 	return result(r.Context(), id)
 }
 
-// result waits until a purchase has ended.
+// result waits until a purchase has finished.
 func result(ctx context.Context, id string) (t ticket, err error) {
 	for {
 		var stage, refused string
@@ -38,14 +38,14 @@ func result(ctx context.Context, id string) (t ticket, err error) {
 			err := db.QueryRow(ctx, `SELECT show, seats, price FROM ticket WHERE purchase = $1`, id).Scan(&t.Show, &t.Seats, &t.Price)
 			return t, orNone(err, errNoCustomer) // erased since
 		case "failed":
-			no := &refusal{}
+			no := &rejection{}
 			return t, errors.Join(json.Unmarshal([]byte(refused), no), no)
 		}
 
 		select {
 		case <-time.After(100 * time.Millisecond):
 		case <-ctx.Done():
-			return t, &refusal{202, "pending", stage}
+			return t, &rejection{202, "pending", stage}
 		}
 	}
 }
@@ -60,8 +60,8 @@ func advance(ctx context.Context, id string) error {
 		}
 
 		next, err := step(ctx, id, w, stage)
-		if no, ok := errors.AsType[*refusal](err); ok && stage != "failing" {
-			text, _ := json.Marshal(no) //nolint:errchkjson // it has texts and a number
+		if no, ok := errors.AsType[*rejection](err); ok && stage != "failing" {
+			text, _ := json.Marshal(no) //nolint:errchkjson // strings and integers always encode
 			_, err = db.Exec(ctx, `UPDATE purchase SET stage = 'failing', error = $2 WHERE id = $1`, id, string(text))
 			if err != nil {
 				return err
@@ -155,7 +155,7 @@ func onChargeResult(r *http.Request, said struct{ State string }) (struct{}, err
 	return struct{}{}, err
 }
 
-// work ends holds whose time is up, and goes on with purchases that were interrupted.
+// work releases expired holds, and resumes interrupted purchases.
 func work(ctx context.Context) {
 	for range time.Tick(time.Second) {
 		rows, _ := db.Query(ctx, `SELECT id FROM hold WHERE until < now() LIMIT 100`)

@@ -50,7 +50,7 @@ func BenchmarkSeats(b *testing.B) {
 		_, port, _ := strings.Cut(node, ":")
 		start(holdfast, dir, "-http", web[i], "-port", port, "-nodes", strings.Join(nodes, ","))
 		start(plain, dir, "-http", web[3+i])
-		if i == 0 { // it makes the tables
+		if i == 0 { // the first process creates the tables
 			send(b, "GET", web[3], "/shows", "")
 		}
 	}

@@ -2,6 +2,7 @@ package diagnosis
 
 import (
 	"context"
+	"maps"
 	"strings"
 	"sync"
 	"time"
@@ -18,15 +19,17 @@ const forgetDamaged = time.Hour
 
 // damaged tracks entities that cannot be loaded from their stored data.
 type damaged struct {
-	wake func()
+	wake     func()
+	hasMoved func(entityType, id string) bool
 
 	mu sync.Mutex
 	by map[string]*unreadable // by type/id
 }
 
 type unreadable struct {
-	since, last time.Time
-	cause       string
+	entityType, id string
+	since, last    time.Time
+	cause          string
 }
 
 // onStartFailed is called for each entity that failed to start.
@@ -50,7 +53,7 @@ func (d *damaged) onStartFailed(entityType, id string, err error) {
 	}
 
 	_, cause, _ := strings.Cut(err.Error(), "cannot be loaded: ")
-	d.by[name] = &unreadable{now, now, firstLine(cause)}
+	d.by[name] = &unreadable{entityType, id, now, now, firstLine(cause)}
 	d.wake()
 }
 
@@ -63,20 +66,43 @@ func (d *damaged) onStarted(entityType, id string) {
 	}
 }
 
+// findMoved returns the tracked entities that another node owns now.
+func (d *damaged) findMoved() map[string]*unreadable {
+	d.mu.Lock()
+	moved := maps.Clone(d.by)
+	d.mu.Unlock()
+
+	// hasMoved locks a shard, and shards call the hooks that lock d.mu.
+	maps.DeleteFunc(moved, func(_ string, e *unreadable) bool { return !d.hasMoved(e.entityType, e.id) })
+	return moved
+}
+
 func (d *damaged) findProblems(_ context.Context, now time.Time) []problems.Problem {
+	moved := d.findMoved()
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	var out []problems.Problem
 	for name, e := range d.by {
 		p := problems.New(problems.EntityDamaged, name, "%s cannot be loaded", name)
 		p.Since, p.Cause = e.since, e.cause
-		if now.Sub(e.last) > forgetDamaged {
+		switch {
+		case moved[name] != nil: // this node would never see it load
+			delete(d.by, name)
+			p.Ended, p.Outcome = now, "it has moved to another node, which reports it if the next call fails"
+		case now.Sub(e.last) > forgetDamaged:
 			delete(d.by, name)
 			p.Ended, p.Outcome = now, "it has not been called for an hour"
 		}
 		out = append(out, p)
 	}
 	return out
+}
+
+// hasMoved reports whether another node owns an entity.
+func (w *Watch) hasMoved(entityType, id string) bool {
+	owner := w.cfg.Regions.Owner(entityType, id)
+	return owner != "" && owner != w.cfg.Transport.Self().ID
 }
 
 // EntityFailed implements the hook of the same name in sharding.Events.

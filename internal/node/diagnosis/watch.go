@@ -151,7 +151,7 @@ func New(cfg Config) *Watch {
 	self := cfg.Transport.Self()
 	w := &Watch{cfg: cfg, self: self.Name(), began: time.Now(), book: problems.NewBook(cfg.Logger), wake: wait.NewSignal()}
 	w.deaths = newDeaths(self.ID, w.wake.Notify)
-	w.damaged = &damaged{wake: w.wake.Notify}
+	w.damaged = &damaged{wake: w.wake.Notify, hasMoved: w.hasMoved}
 	w.pace = &pace{self: w.self, left: func() time.Duration { return cfg.Cluster.Stats().SessionLeft }, ttl: cfg.Timing.SessionTTL, throttled: func() time.Duration { return throttledTime(w.ownCgroupDirs("cpu")) }}
 	w.authorities = map[string]*reload.Files[[]*x509.Certificate]{}
 	w.notUndone = make([]undone, len(cfg.Workflows))

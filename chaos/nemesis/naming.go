@@ -115,7 +115,8 @@ func Namings() []Naming {
 		},
 		{
 			Fault: "the disk of the store is full", Causes: []Kind{DiskFull}, Within: soon,
-			Kinds: kinds(problems.StoreRefuses), Says: `the store is rejecting writes: .*(full|space)`, Do: `fix the cause shown in the error`, Ends: ByRemedy, Brings: stopped,
+			Kinds: kinds(problems.StoreRefuses), Says: `the store is rejecting writes: .*(full|space)`, Do: `fix the cause shown in the error`, Ends: ByRemedy,
+			Brings: append(kinds(problems.ViewFailing), stopped...), // a view's table can need a new page before the journal does
 		},
 		{
 			Fault: "an entity gets too many calls", Causes: []Kind{HotEntity}, Test: diagnosis + "TestOverloadedEntityIsReported", Within: soon,

@@ -50,6 +50,7 @@ func TestTurnKeepsTotal(t *testing.T) {
 type rejecting struct{ fake }
 
 func (rejecting) Complete(context.Context, []string, []Message, func(string)) (*Call, error) {
+	<-time.After(200 * time.Millisecond) // in virtual time, so that the first cancellation arrives before the turn fails
 	return nil, sharding.Reject("filtered")
 }
 

@@ -13,11 +13,14 @@ import (
 	"github.com/holdfast-go/holdfast/bootstrap"
 	"github.com/holdfast-go/holdfast/cmd/demo-bank/internal/bank"
 	"github.com/holdfast-go/holdfast/cmd/demo-bank/internal/legacy"
+	"github.com/holdfast-go/holdfast/internal/node/environment"
+	"github.com/holdfast-go/holdfast/internal/sim/memnet"
 	"github.com/holdfast-go/holdfast/internal/testkit/patienttest"
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
+	"github.com/holdfast-go/holdfast/remote/remotetest"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
@@ -31,7 +34,7 @@ type rig struct {
 	node        *holdfast.Node
 }
 
-// newRig starts a bank on a store.
+// newRig starts a bank on a store. Its network is simulated, so that it also works on virtual time.
 func newRig(t *testing.T, store journal.Journal, cfg bank.RemitConfig) *rig {
 	t.Helper()
 	if cfg.Logger == nil {
@@ -47,7 +50,8 @@ func newRig(t *testing.T, store journal.Journal, cfg bank.RemitConfig) *rig {
 
 	ctx, cancel := context.WithTimeout(t.Context(), waittest.Limit(t))
 	defer cancel()
-	r.node, err = holdfast.Start(ctx, holdfast.Config{
+	host := memnet.NewHost(remotetest.NewNetwork(1))
+	r.node, err = holdfast.Start(environment.With(ctx, host.Dependencies()), holdfast.Config{
 		Cluster: "bank", Entities: append(r.remittances.Entities(), sharding.Entity(accounts.Type)), Journal: store,
 		Host: "127.0.0.1", ClusterPort: -1, ManagementPort: -1, Bootstrap: bootstrap.Settings{StableMargin: time.Millisecond},
 		ProbeInterval: 10 * time.Millisecond, DrainIdle: time.Millisecond, Logger: slog.New(slog.DiscardHandler),

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/holdfast-go/holdfast/cmd/demo-bank/internal/bank"
@@ -62,27 +63,29 @@ func (s *silent) Append(ctx context.Context, batch []journal.Append) []journal.R
 func TestStuckReportSurvivesLostReply(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
-	store := &silent{broken: &broken{Journal: memory.New(), down: map[string]bool{}}}
-	var seen alerts
-	r := newSagaRig(t, store, impatient(&seen))
-	r.have(t, "1", 100)
-	store.set("2", true)
-	now := r.remit(t, "r", "2", 30)
-	var err error
-	for err == nil && !now.Stuck {
-		now, err = r.remittances.Status(within(t), "tenant-a", "r")
-	}
-	if err != nil || !store.lost.Load() {
-		t.Fatalf("got %+v, %v, want it stuck, and that answer lost", now, err)
-	}
-
-	ctx := within(t)
-	for stuck := int64(0); stuck == 0; {
-		if ctx.Err() != nil {
-			t.Fatal("nobody was told that it is stuck")
+	synctest.Test(t, func(t *testing.T) {
+		store := &silent{broken: &broken{Journal: memory.New(), down: map[string]bool{}}}
+		var seen alerts
+		r := newSagaRig(t, store, impatient(&seen))
+		r.have(t, "1", 100)
+		store.set("2", true)
+		now := r.remit(t, "r", "2", 30)
+		var err error
+		for err == nil && !now.Stuck {
+			now, err = r.pollStatus(t, "r")
 		}
-		stuck = seen.stuck.Load()
-	}
+		if err != nil || !store.lost.Load() {
+			t.Fatalf("got %+v, %v, want it stuck, and that answer lost", now, err)
+		}
+
+		ctx := within(t)
+		for stuck := int64(0); stuck == 0; {
+			if ctx.Err() != nil {
+				t.Fatal("nobody was told that it is stuck")
+			}
+			stuck = seen.stuck.Load()
+		}
+	})
 }
 
 // fails is a router that fails each call with the next error.
@@ -146,40 +149,42 @@ func (l *late) Append(ctx context.Context, batch []journal.Append) []journal.Res
 func TestQueuedResolveKeepsRemitterAlive(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
-	store := &late{broken: &broken{Journal: memory.New(), down: map[string]bool{}}, over: make(chan struct{})}
-	var r *rig
-	ordered := make(chan error, 1)
-	r = newSagaRig(t, store, impatient(onStuck{then: func() { // the request has not returned yet
-		store.set("2", false)
-		store.on.Store(true)
-		go func() {
-			_, err := r.remittances.Resolve(within(t), "tenant-a", "r", bank.Resolve{Action: bank.Retry})
-			ordered <- err
+	synctest.Test(t, func(t *testing.T) {
+		store := &late{broken: &broken{Journal: memory.New(), down: map[string]bool{}}, over: make(chan struct{})}
+		var r *rig
+		ordered := make(chan error, 1)
+		r = newSagaRig(t, store, impatient(onStuck{then: func() { // the request has not returned yet
+			store.set("2", false)
+			store.on.Store(true)
+			go func() {
+				_, err := r.remittances.Resolve(within(t), "tenant-a", "r", bank.Resolve{Action: bank.Retry})
+				ordered <- err
+			}()
+			time.Sleep(50 * time.Millisecond) // lets the operation be queued
+		}}))
+		r.have(t, "1", 100)
+		store.set("2", true)
+		ctx := within(t)
+		begun := make(chan error, 1)
+		go func() { // returns when stuck, or later if the admin operation arrives first
+			_, err := r.remittances.Remit(ctx, "tenant-a", "r", bank.Remit{Source: "1", Destination: "2", Amount: 30})
+			begun <- err
 		}()
-		time.Sleep(50 * time.Millisecond) // lets the operation be queued; otherwise the test is only weaker
-	}}))
-	r.have(t, "1", 100)
-	store.set("2", true)
-	ctx := within(t)
-	begun := make(chan error, 1)
-	go func() { // returns when stuck, or later if the admin operation arrives first
-		_, err := r.remittances.Remit(ctx, "tenant-a", "r", bank.Remit{Source: "1", Destination: "2", Amount: 30})
-		begun <- err
-	}()
-	if err := <-ordered; err != nil {
-		t.Fatal(err)
-	}
-
-	close(store.over)
-	for now, err := r.remittances.Status(ctx, "tenant-a", "r"); now.Stage != bank.Succeeded; now, err = r.remittances.Status(ctx, "tenant-a", "r") {
-		if err != nil {
-			t.Fatalf("got %+v and %v, want it to have succeeded", now, err)
+		if err := <-ordered; err != nil {
+			t.Fatal(err)
 		}
-	}
 
-	if err := <-begun; err != nil {
-		t.Errorf("the request: %v", err)
-	}
+		close(store.over)
+		for now, err := r.remittances.Status(ctx, "tenant-a", "r"); now.Stage != bank.Succeeded; now, err = r.pollStatus(t, "r") {
+			if err != nil {
+				t.Fatalf("got %+v and %v, want it to have succeeded", now, err)
+			}
+		}
+
+		if err := <-begun; err != nil {
+			t.Errorf("the request: %v", err)
+		}
+	})
 }
 
 // restful is a router that detects when a remitter becomes idle.
@@ -320,35 +325,37 @@ func TestStaleRemitterRequestIsRejected(t *testing.T) {
 		{"resolve", "resolve", legacy.Ordered{Action: bank.Retry}, true},
 	} {
 		t.Run(tt.method, func(t *testing.T) {
-			store := &broken{Journal: memory.New(), down: map[string]bool{}}
-			r := newSagaRig(t, store, impatient(nil))
-			r.have(t, "1", 100)
-			if tt.stuck {
-				store.set("2", true)
-				r.remit(t, "r", "2", 30)
-			}
+			synctest.Test(t, func(t *testing.T) {
+				store := &broken{Journal: memory.New(), down: map[string]bool{}}
+				r := newSagaRig(t, store, impatient(nil))
+				r.have(t, "1", 100)
+				if tt.stuck {
+					store.set("2", true)
+					r.remit(t, "r", "2", 30)
+				}
 
-			cut := &slow{restful: restful{Router: r.Router}, method: tt.book, sent: make(chan struct{}, 1), arrive: make(chan struct{}), answer: make(chan error, 1)}
-			first := remitter(t, r.saga, 1, cut)
-			if _, err := first.Handle(t.Context(), &sharding.Call{Method: r.saga.Definition().Methods[tt.method], Request: tt.request}); sharding.CodeOf(err) != sharding.Lost {
-				t.Errorf("got %v, want %s", err, sharding.Lost)
-			}
+				cut := &slow{restful: restful{Router: r.Router}, method: tt.book, sent: make(chan struct{}, 1), arrive: make(chan struct{}), answer: make(chan error, 1)}
+				first := remitter(t, r.saga, 1, cut)
+				if _, err := first.Handle(t.Context(), &sharding.Call{Method: r.saga.Definition().Methods[tt.method], Request: tt.request}); sharding.CodeOf(err) != sharding.Lost {
+					t.Errorf("got %v, want %s", err, sharding.Lost)
+				}
 
-			<-cut.sent
-			first.Stop(t.Context())
-			next := restful{Router: r.Router, idle: make(chan struct{}, 1)}
-			second := remitter(t, r.saga, 2, next)
-			<-next.idle
-			second.Stop(t.Context())
-			close(cut.arrive)
-			if err := <-cut.answer; sharding.CodeOf(err) != sharding.Rejected {
-				t.Errorf("what arrived late: got %v, want it refused", err)
-			}
+				<-cut.sent
+				first.Stop(t.Context())
+				next := restful{Router: r.Router, idle: make(chan struct{}, 1)}
+				second := remitter(t, r.saga, 2, next)
+				<-next.idle
+				second.Stop(t.Context())
+				close(cut.arrive)
+				if err := <-cut.answer; sharding.CodeOf(err) != sharding.Rejected {
+					t.Errorf("what arrived late: got %v, want it refused", err)
+				}
 
-			now, err := r.remittances.Status(within(t), "tenant-a", "r")
-			if (tt.stuck && (err != nil || !now.Stuck)) || (!tt.stuck && !errors.Is(err, bank.ErrNoRemittance)) {
-				t.Errorf("status: got %+v, %v, want it as it was", now, err)
-			}
+				now, err := r.remittances.Status(within(t), "tenant-a", "r")
+				if (tt.stuck && (err != nil || !now.Stuck)) || (!tt.stuck && !errors.Is(err, bank.ErrNoRemittance)) {
+					t.Errorf("status: got %+v, %v, want it as it was", now, err)
+				}
+			})
 		})
 	}
 }

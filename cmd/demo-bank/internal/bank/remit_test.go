@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/holdfast-go/holdfast/cmd/demo-bank/internal/bank"
@@ -26,6 +27,13 @@ func (r *rig) remit(t *testing.T, id, to string, amount int64) bank.Remittance {
 		t.Fatalf("remittance %s: %v", id, err)
 	}
 	return now
+}
+
+// pollStatus lets some time pass, and returns the status of a remittance.
+func (r *rig) pollStatus(t *testing.T, id string) (bank.Remittance, error) {
+	t.Helper()
+	time.Sleep(time.Millisecond)
+	return r.remittances.Status(within(t), "tenant-a", id)
 }
 
 type rigFunc func(*testing.T, journal.Journal, bank.RemitConfig) *rig
@@ -141,7 +149,7 @@ func (b *broken) Append(ctx context.Context, batch []journal.Append) []journal.R
 	return out
 }
 
-// impatient gives up soon.
+// impatient returns settings that give up soon. Use them only on virtual time, because healthy steps could otherwise time out.
 func impatient(events bank.RemitEvents) bank.RemitConfig {
 	return bank.RemitConfig{Deadline: 50 * time.Millisecond, Attempts: 3, Backoff: 50 * time.Millisecond, StepTimeout: 200 * time.Millisecond, Events: events}
 }
@@ -178,39 +186,41 @@ func resolved(t *testing.T, start rigFunc) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			store := &broken{Journal: memory.New(), down: map[string]bool{}}
-			var seen alerts
-			r := start(t, store, impatient(&seen))
-			r.have(t, "1", 100)
-			store.set(tt.down, true)
-			stuck := r.remit(t, "r", "2", 30)
-			if !stuck.Stuck || !stuck.Overdue || stuck.Attempts != 3 || stuck.Error == "" || (tt.down == "2" && stuck.InFlight() != 30) {
-				t.Errorf("got %+v, want it stuck and overdue after 3 attempts", stuck)
-			}
+			synctest.Test(t, func(t *testing.T) {
+				store := &broken{Journal: memory.New(), down: map[string]bool{}}
+				var seen alerts
+				r := start(t, store, impatient(&seen))
+				r.have(t, "1", 100)
+				store.set(tt.down, true)
+				stuck := r.remit(t, "r", "2", 30)
+				if !stuck.Stuck || !stuck.Overdue || stuck.Attempts != 3 || stuck.Error == "" || (tt.down == "2" && stuck.InFlight() != 30) {
+					t.Errorf("got %+v, want it stuck and overdue after 3 attempts", stuck)
+				}
 
-			for ctx := within(t); seen.overdue.Load()*seen.stuck.Load() == 0 && ctx.Err() == nil; {
-				time.Sleep(time.Millisecond) // the reports follow the state change
-			}
-			if overdue, stuck := seen.overdue.Load(), seen.stuck.Load(); overdue != 1 || stuck != 1 {
-				t.Errorf("got %d reports that it is overdue and %d that it is stuck, want one of each", overdue, stuck)
-			}
+				for ctx := within(t); seen.overdue.Load()*seen.stuck.Load() == 0 && ctx.Err() == nil; {
+					time.Sleep(time.Millisecond) // the reports follow the state change
+				}
+				if overdue, stuck := seen.overdue.Load(), seen.stuck.Load(); overdue != 1 || stuck != 1 {
+					t.Errorf("got %d reports that it is overdue and %d that it is stuck, want one of each", overdue, stuck)
+				}
 
-			store.set(tt.down, !tt.back)
-			now, err := r.remittances.Resolve(within(t), "tenant-a", "r", bank.Resolve{Action: tt.action, Note: "by test"})
-			for err == nil && !now.Settled() && !now.Stuck {
-				now, err = r.remittances.Status(within(t), "tenant-a", "r")
-			}
-			if err != nil || now.Stage != tt.stage || now.Stuck || now.Note != "by test" {
-				t.Fatalf("got %+v, %v, want %s", now, err, tt.stage)
-			}
+				store.set(tt.down, !tt.back)
+				now, err := r.remittances.Resolve(within(t), "tenant-a", "r", bank.Resolve{Action: tt.action, Note: "by test"})
+				for err == nil && !now.Settled() && !now.Stuck {
+					now, err = r.pollStatus(t, "r")
+				}
+				if err != nil || now.Stage != tt.stage || now.Stuck || now.Note != "by test" {
+					t.Fatalf("got %+v, %v, want %s", now, err, tt.stage)
+				}
 
-			store.set(tt.down, false)
-			if got := r.balances(t, "1", "2"); !slices.Equal(got, tt.balances) {
-				t.Errorf("balances: got %v, want %v", got, tt.balances)
-			}
-			if _, err := r.remittances.Resolve(within(t), "tenant-a", "r", bank.Resolve{Action: bank.Retry}); !errors.Is(err, bank.ErrSettled) {
-				t.Errorf("an order for what is over: got %v, want ErrSettled", err)
-			}
+				store.set(tt.down, false)
+				if got := r.balances(t, "1", "2"); !slices.Equal(got, tt.balances) {
+					t.Errorf("balances: got %v, want %v", got, tt.balances)
+				}
+				if _, err := r.remittances.Resolve(within(t), "tenant-a", "r", bank.Resolve{Action: bank.Retry}); !errors.Is(err, bank.ErrSettled) {
+					t.Errorf("an order for what is over: got %v, want ErrSettled", err)
+				}
+			})
 		})
 	}
 }
@@ -223,57 +233,61 @@ func TestRemittanceCanceledAfterDepositSucceeds(t *testing.T) {
 
 func cancelledTooLate(t *testing.T, start rigFunc) {
 	t.Helper()
-	store := &forgetful{Journal: memory.New()}
-	r := start(t, store, impatient(nil))
-	r.have(t, "1", 100)
-	store.lose.Store(true) // appends to account 2 succeed, but report an unknown outcome
-	stuck := r.remit(t, "r", "2", 30)
-	if !stuck.Stuck || stuck.Stage != bank.Depositing {
-		t.Fatalf("got %+v, want it stuck before the deposit", stuck)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		store := &forgetful{Journal: memory.New()}
+		r := start(t, store, impatient(nil))
+		r.have(t, "1", 100)
+		store.lose.Store(true) // appends to account 2 succeed, but report an unknown outcome
+		stuck := r.remit(t, "r", "2", 30)
+		if !stuck.Stuck || stuck.Stage != bank.Depositing {
+			t.Fatalf("got %+v, want it stuck before the deposit", stuck)
+		}
 
-	store.lose.Store(false)
-	now, err := r.remittances.Resolve(within(t), "tenant-a", "r", bank.Resolve{Action: bank.Cancel})
-	for err == nil && !now.Settled() && !now.Stuck {
-		now, err = r.remittances.Status(within(t), "tenant-a", "r")
-	}
-	if err != nil || now.Stage != bank.Succeeded {
-		t.Errorf("got %+v, %v, want it to have succeeded", now, err)
-	}
-	if got, want := r.balances(t, "1", "2"), []int64{70, 30}; !slices.Equal(got, want) {
-		t.Errorf("balances: got %v, want %v", got, want)
-	}
+		store.lose.Store(false)
+		now, err := r.remittances.Resolve(within(t), "tenant-a", "r", bank.Resolve{Action: bank.Cancel})
+		for err == nil && !now.Settled() && !now.Stuck {
+			now, err = r.pollStatus(t, "r")
+		}
+		if err != nil || now.Stage != bank.Succeeded {
+			t.Errorf("got %+v, %v, want it to have succeeded", now, err)
+		}
+		if got, want := r.balances(t, "1", "2"), []int64{70, 30}; !slices.Equal(got, want) {
+			t.Errorf("balances: got %v, want %v", got, want)
+		}
+	})
 }
 
 // The operator has refunded the withdrawal by hand before.
 func TestRejectedRefundAwaitsOperator(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
-	store := &broken{Journal: memory.New(), down: map[string]bool{}}
-	r := newRig(t, store, impatient(nil))
-	r.have(t, "1", 100)
-	store.set("2", true)
-	stuck := r.remit(t, "r", "2", 30)
-	store.set("2", false)
-	if err := r.RefundLine(within(t), "tenant-a", "1", stuck.Withdrawal, 30); err != nil {
-		t.Fatal(err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		store := &broken{Journal: memory.New(), down: map[string]bool{}}
+		r := newRig(t, store, impatient(nil))
+		r.have(t, "1", 100)
+		store.set("2", true)
+		stuck := r.remit(t, "r", "2", 30)
+		store.set("2", false)
+		if err := r.RefundLine(within(t), "tenant-a", "1", stuck.Withdrawal, 30); err != nil {
+			t.Fatal(err)
+		}
 
-	now, err := r.remittances.Resolve(within(t), "tenant-a", "r", bank.Resolve{Action: bank.Cancel})
-	for err == nil && !now.Settled() && (now.Stage != bank.Refunding || !now.Stuck) {
-		now, err = r.remittances.Status(within(t), "tenant-a", "r")
-	}
-	if err != nil || now.Settled() || !strings.Contains(now.Error, "refused") {
-		t.Fatalf("got %+v, %v, want it stuck with the refusal", now, err)
-	}
+		now, err := r.remittances.Resolve(within(t), "tenant-a", "r", bank.Resolve{Action: bank.Cancel})
+		for err == nil && !now.Settled() && (now.Stage != bank.Refunding || !now.Stuck) {
+			now, err = r.pollStatus(t, "r")
+		}
+		if err != nil || now.Settled() || !strings.Contains(now.Error, "refused") {
+			t.Fatalf("got %+v, %v, want it stuck with the refusal", now, err)
+		}
 
-	now, err = r.remittances.Resolve(within(t), "tenant-a", "r", bank.Resolve{Action: bank.Close, Note: "refunded by hand"})
-	if err != nil || now.Stage != bank.Failed || now.Reason != bank.ReasonClosed || now.Note != "refunded by hand" {
-		t.Errorf("got %+v, %v, want it closed", now, err)
-	}
-	if got, want := r.balances(t, "1", "2"), []int64{100, 0}; !slices.Equal(got, want) {
-		t.Errorf("balances: got %v, want %v", got, want)
-	}
+		now, err = r.remittances.Resolve(within(t), "tenant-a", "r", bank.Resolve{Action: bank.Close, Note: "refunded by hand"})
+		if err != nil || now.Stage != bank.Failed || now.Reason != bank.ReasonClosed || now.Note != "refunded by hand" {
+			t.Errorf("got %+v, %v, want it closed", now, err)
+		}
+		if got, want := r.balances(t, "1", "2"), []int64{100, 0}; !slices.Equal(got, want) {
+			t.Errorf("balances: got %v, want %v", got, want)
+		}
+	})
 }
 
 func TestRemittancesResumeAfterFullOutage(t *testing.T) {

@@ -72,7 +72,7 @@ func TestStuckReportSurvivesLostReply(t *testing.T) {
 		now := r.remit(t, "r", "2", 30)
 		var err error
 		for err == nil && !now.Stuck {
-			now, err = r.pollStatus(t, "r")
+			now, err = r.pollStatus(t)
 		}
 		if err != nil || !store.lost.Load() {
 			t.Fatalf("got %+v, %v, want it stuck, and that answer lost", now, err)
@@ -175,7 +175,7 @@ func TestQueuedResolveKeepsRemitterAlive(t *testing.T) {
 		}
 
 		close(store.over)
-		for now, err := r.remittances.Status(ctx, "tenant-a", "r"); now.Stage != bank.Succeeded; now, err = r.pollStatus(t, "r") {
+		for now, err := r.remittances.Status(ctx, "tenant-a", "r"); now.Stage != bank.Succeeded; now, err = r.pollStatus(t) {
 			if err != nil {
 				t.Fatalf("got %+v and %v, want it to have succeeded", now, err)
 			}

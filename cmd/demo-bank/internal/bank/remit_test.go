@@ -29,11 +29,16 @@ func (r *rig) remit(t *testing.T, id, to string, amount int64) bank.Remittance {
 	return now
 }
 
-// pollStatus lets some time pass, and returns the status of a remittance.
-func (r *rig) pollStatus(t *testing.T, id string) (bank.Remittance, error) {
+// pollStatus lets some virtual time pass, and returns the status of the remittance "r".
+func (r *rig) pollStatus(t *testing.T) (bank.Remittance, error) {
 	t.Helper()
 	time.Sleep(time.Millisecond)
-	return r.remittances.Status(within(t), "tenant-a", id)
+
+	now, err := r.remittances.Status(within(t), "tenant-a", "r")
+	if err == nil && time.Since(now.Begun) > time.Minute {
+		t.Fatalf("the remittance is still %+v after a minute", now)
+	}
+	return now, err
 }
 
 type rigFunc func(*testing.T, journal.Journal, bank.RemitConfig) *rig
@@ -207,7 +212,7 @@ func resolved(t *testing.T, start rigFunc) {
 				store.set(tt.down, !tt.back)
 				now, err := r.remittances.Resolve(within(t), "tenant-a", "r", bank.Resolve{Action: tt.action, Note: "by test"})
 				for err == nil && !now.Settled() && !now.Stuck {
-					now, err = r.pollStatus(t, "r")
+					now, err = r.pollStatus(t)
 				}
 				if err != nil || now.Stage != tt.stage || now.Stuck || now.Note != "by test" {
 					t.Fatalf("got %+v, %v, want %s", now, err, tt.stage)
@@ -246,7 +251,7 @@ func cancelledTooLate(t *testing.T, start rigFunc) {
 		store.lose.Store(false)
 		now, err := r.remittances.Resolve(within(t), "tenant-a", "r", bank.Resolve{Action: bank.Cancel})
 		for err == nil && !now.Settled() && !now.Stuck {
-			now, err = r.pollStatus(t, "r")
+			now, err = r.pollStatus(t)
 		}
 		if err != nil || now.Stage != bank.Succeeded {
 			t.Errorf("got %+v, %v, want it to have succeeded", now, err)
@@ -274,7 +279,7 @@ func TestRejectedRefundAwaitsOperator(t *testing.T) {
 
 		now, err := r.remittances.Resolve(within(t), "tenant-a", "r", bank.Resolve{Action: bank.Cancel})
 		for err == nil && !now.Settled() && (now.Stage != bank.Refunding || !now.Stuck) {
-			now, err = r.pollStatus(t, "r")
+			now, err = r.pollStatus(t)
 		}
 		if err != nil || now.Settled() || !strings.Contains(now.Error, "refused") {
 			t.Fatalf("got %+v, %v, want it stuck with the refusal", now, err)

@@ -15,7 +15,7 @@ var catalog = []Entry{ //nolint:gochecknoglobals // a constant
 	},
 	{
 		Kind: AllStopped, Scope: Cluster, Level: Outage, Means: "All nodes were down",
-		Signs:   "The alert `HoldfastClusterGone` fires within a minute, and the first nodes to restart report the outage.",
+		Signs:   "The alert `HoldfastClusterGone` fires after a minute, and the first nodes to restart report the outage.",
 		Callers: "all calls failed",
 		Next:    "the cluster forms again when nodes start",
 		Do:      "start the nodes, and find out why they all stopped",
@@ -164,6 +164,7 @@ var catalog = []Entry{ //nolint:gochecknoglobals // a constant
 	},
 	{
 		Kind: EntityDamaged, Scope: Entity, Level: Partial, Means: "An entity cannot be loaded",
+		Signs:   "Each node reports at most 20 entities. A report ends when the entity loads, moves or is not called for an hour, so call the entity to check a repair.",
 		Callers: "every call to {about} fails (`unreadable`); other entities are not affected",
 		Next:    "it loads again once the release that wrote it is running; damaged rows are not repaired",
 		Do:      "holdfast journal inspect STORE --type {type} --id {id}",
@@ -178,7 +179,7 @@ var catalog = []Entry{ //nolint:gochecknoglobals // a constant
 		Next:    "nothing: the nodes stay ready, and the calls fail until the cause is fixed",
 		Do:      "fix the cause of the error, which holdfast status shows with a token",
 		Over:    "the calls have stopped failing, or another problem explains them",
-		Then:    "The log of the entity's node has the stack of a panic. If a release has stored wrong data, [repair the entities](operate-a-cluster.md#repair-many-entities). The alert `HoldfastAsksFail` fires earlier, when 1% of a type's calls fail.",
+		Then:    "The log of the entity's node has the stack of a panic. If a release has stored wrong data, [repair the entities](operate-a-cluster.md#repair-many-entities). The alert `HoldfastAsksFail` has a lower threshold, when 1% of a type's calls fail.",
 		Avoid:   "Return expected errors as rejections (`sharding.Reject`). In a long poll, reply before the caller's deadline.",
 	},
 	{

@@ -55,7 +55,7 @@ func TestMemoryLimit(t *testing.T) {
 			holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 1, Entities: []sharding.Entity{unchecked{documents}}}, func(c *holdfasttest.Cluster) {
 				base := liveMemory()
 				limit := max(128<<20, 4*base)
-				own := make([]byte, limit*tt.own/100-base)
+				own := [][]byte{make([]byte, limit/100), make([]byte, limit*(tt.own-1)/100-base)}
 				defer runtime.KeepAlive(own)
 				defer debug.SetMemoryLimit(debug.SetMemoryLimit(math.MaxInt64))
 				if !tt.unlimited {
@@ -83,7 +83,13 @@ func TestMemoryLimit(t *testing.T) {
 					return
 				}
 
+				// The use may now be at a threshold, where even small entities cause evictions. Let those happen, and
+				// then free some memory, so that the next calls cannot cross one.
+				write("settling", 50, 1)
 				time.Sleep(10 * time.Second)
+				own[0] = nil
+				runtime.GC()
+
 				before := shed()
 				write("small", 50, 1)
 				if shed() != before {

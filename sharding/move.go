@@ -21,6 +21,8 @@ type idleWait struct {
 	notices map[member.NodeID]func([]byte, error)
 	// closedBusy is set if the wait has expired before the shard became idle.
 	closedBusy bool
+	// hurried is set if the move has skipped the wait; see mustHurryMoves. It is constant once graceEnds is set.
+	hurried bool
 }
 
 // advanceIdleWait reports whether the moving shard may close. The slot's lock is held.
@@ -28,7 +30,8 @@ func (h *host) advanceIdleWait(now time.Time) bool {
 	region := h.slot.region
 	if h.stopStartedAt.IsZero() {
 		h.stopStartedAt = now
-		if region.def.Handoff == HandoffDrop {
+		h.hurried = region.mustHurryMoves(now)
+		if region.def.Handoff == HandoffDrop || h.hurried {
 			return true
 		}
 

@@ -14,6 +14,9 @@ const seriesGap = 6 * time.Second
 // seriesSlack lets the first moves of a series use their full wait, although they start shortly after it.
 const seriesSlack = time.Second
 
+// reloadTime is how long moves hurry after a failover. A replacement node usually joins within that time.
+const reloadTime = time.Minute
+
 // moveDeadlines limits the waits of all moves of a node.
 type moveDeadlines struct {
 	// shutdown is when a node that shuts down must have moved its shards, and otherwise nil.
@@ -70,9 +73,25 @@ func (r *Regions) mayAwaitIdle(waited time.Duration) bool {
 	return !r.moves.sawBusyShard.Load() || r.awake.now().Sub(r.began) < time.Duration(r.moves.seriesStart.Load())+limit+seriesSlack
 }
 
-// recordCallStart must be called before a call starts.
-func (h *host) recordCallStart() {
-	if h.graceEnds.Load() != nil {
+// trackFailover must be called before a row is applied to p.
+func (r *region) trackFailover(p *position, row placement.Shard, generation uint64) {
+	if p.losesOwner(row, generation) {
+		r.failedOverAt.Store(new(r.regions.awake.now()))
+	}
+}
+
+// mustHurryMoves reports whether the type is being rebalanced while it reloads its entities after a failover. The loads
+// can saturate the store, so that shards do not become idle. Longer moves would then only cause more timeouts, and more
+// loads that the next owner has to repeat.
+func (r *region) mustHurryMoves(now time.Time) bool {
+	at := r.failedOverAt.Load()
+	return at != nil && now.Sub(*at) < reloadTime && !r.def.inMemory && r.regions.moves.shutdown.Load() == nil
+}
+
+// recordCallStart must be called before a call starts. Even a hurried move lets tells and timers finish, because
+// nobody retries them.
+func (h *host) recordCallStart(isAsk bool) {
+	if h.graceEnds.Load() != nil && (!h.hurried || !isAsk) {
 		regions := h.slot.region.regions
 		h.graceEnds.Store(new(regions.awake.now().Add(regions.cfg.StopTimeout)))
 	}

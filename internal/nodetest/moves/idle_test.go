@@ -75,12 +75,17 @@ func TestMailboxOrderAcrossSenders(t *testing.T) {
 	}, documents)
 }
 
-func TestLongBacklogLosesNoTell(t *testing.T) {
+// newImports returns a durable type, and a command that works for the given time and returns the number of rows.
+func newImports() (*persistence.Type[int, int], sharding.Method[time.Duration, int]) {
 	imports := persistence.NewType("import", func(sum, n int) int { return sum + n })
 	addRow := persistence.HandleResult(imports, "add-row", func(ctx context.Context, _ persistence.Result[int], d time.Duration) ([]int, error) {
 		return []int{1}, work(ctx, d)
 	}, func(r persistence.Result[int]) int { return r.State })
+	return imports, addRow
+}
 
+func TestLongBacklogLosesNoTell(t *testing.T) {
+	imports, addRow := newImports()
 	newJobs().test(t, func(c *cluster) {
 		const backlog = 14 * time.Second
 		times := []time.Duration{70 * ms, 700 * ms, 1900 * ms}

@@ -109,6 +109,16 @@ func (o *office) send(method, path, body string) reply {
 	return out
 }
 
+// complete repeats a request while the bank responds with 202, which it does if a remittance takes long.
+func (o *office) complete(method, path, body string) (r reply) {
+	o.t.Helper()
+	waittest.Until(o.t, "the result of "+path, func() bool {
+		r = o.send(method, path, body)
+		return r.Status != http.StatusAccepted
+	})
+	return r
+}
+
 func (o *office) move(what, account, key string, amount int64) reply {
 	o.t.Helper()
 	return o.send("POST", fmt.Sprintf("/accounts/%s/%s?transactionId=%s&amount=%d", account, what, key, amount), "")
@@ -289,7 +299,7 @@ func TestStuckRemittanceIsReported(t *testing.T) {
 	t.Parallel()
 	o := newOffice(t, "--remittance-deadline=1ns", "--management-token=0123456789abcdef")
 	o.move("deposit", "1", "k", 100)
-	done := o.send("PUT", "/remittance/r1?sourceAccountNo=1&destinationAccountNo=2&amount=40", "")
+	done := o.complete("PUT", "/remittance/r1?sourceAccountNo=1&destinationAccountNo=2&amount=40", "")
 	if done.Status != http.StatusOK || !done.Overdue {
 		t.Errorf("got %+v, want it done, and reported for its deadline", done)
 	}

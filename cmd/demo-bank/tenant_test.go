@@ -37,7 +37,7 @@ func TestStrictTenantsAllowOwnEntities(t *testing.T) {
 			{"GET", "/remittance/r", "", http.StatusOK},
 			{"POST", "/remittance/none/resolve", `{"action":"cancel"}`, http.StatusNotFound},
 		} {
-			if got := o.send(tt.method, tt.path, tt.body); got.Status != tt.status {
+			if got := o.complete(tt.method, tt.path, tt.body); got.Status != tt.status {
 				t.Errorf("tenant %s: %s %s: got %d %s, want %d", tenant, tt.method, tt.path, got.Status, got.Code, tt.status)
 			}
 		}

@@ -89,7 +89,7 @@ func (r *region) mustHurryMoves(now time.Time) bool {
 }
 
 // recordCallStart must be called before a call starts. Even a hurried move lets tells and timers finish, because
-// nobody retries them.
+// they are not retried after a cancellation.
 func (h *host) recordCallStart(isAsk bool) {
 	if h.graceEnds.Load() != nil && (!h.hurried || !isAsk) {
 		regions := h.slot.region.regions

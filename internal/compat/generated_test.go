@@ -19,8 +19,10 @@ import (
 const (
 	generatedPackage  = "internal/compat/generated"
 	generatedPrograms = 300
-	// confirmations is the number of further runs on each version in which a program must be worse.
+	// confirmations is the number of further runs in which a program must be worse.
 	confirmations = 8
+	// placements is how often the older version runs with each delay. The seed does not determine which shards move.
+	placements = 5
 	// maxDelay is how much later the planned change starts in the further runs on the older version.
 	maxDelay = 3 * time.Second
 )
@@ -79,10 +81,15 @@ func findRegressions(t *testing.T, before, now generator, was, is programOutcome
 			return slices.Sorted(maps.Keys(least))
 		}
 
-		was = before.run(t, is.Seed, maxDelay-maxDelay*time.Duration(run)/confirmations)
+		for range placements {
+			was = before.run(t, is.Seed, maxDelay-maxDelay*time.Duration(run)/confirmations)
+			for kind := range least {
+				most[kind] = max(most[kind], was.Differences[kind])
+			}
+		}
+
 		is = now.run(t, is.Seed, 0)
 		for kind := range least {
-			most[kind] = max(most[kind], was.Differences[kind])
 			least[kind] = min(least[kind], is.Differences[kind])
 		}
 	}

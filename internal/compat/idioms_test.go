@@ -26,6 +26,7 @@ func TestIdiomsAreRightAsAtTheRelease(t *testing.T) {
 		{"release8", "replay", nil},
 		{"release9", "replay", nil},
 		{"release10", "replay", nil},
+		{"release11", "replay", nil},
 	} {
 		t.Run(string(tt.release), func(t *testing.T) {
 			checkout := tt.release.checkout(t)

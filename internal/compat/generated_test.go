@@ -13,7 +13,6 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
-	"time"
 )
 
 const (
@@ -21,10 +20,6 @@ const (
 	generatedPrograms = 300
 	// confirmations is the number of further runs in which a program must be worse.
 	confirmations = 8
-	// placements is how often the older version runs with each delay. The seed does not determine which shards move.
-	placements = 5
-	// maxDelay is how much later the planned change starts in the further runs on the older version.
-	maxDelay = 3 * time.Second
 )
 
 // No program of package generated is reproducibly worse on this version than on the latest release.
@@ -32,7 +27,7 @@ func TestGeneratedProgramsRunAsAtTheRelease(t *testing.T) {
 	before, now := latest(t).buildGenerator(t), buildGenerator(t, root)
 	var unaffectedBefore, unaffectedNow int
 	for seed := 1; seed <= generatedPrograms; seed++ {
-		was, is := before.run(t, seed, 0), now.run(t, seed, 0)
+		was, is := before.run(t, seed), now.run(t, seed)
 		if len(was.Differences) == 0 {
 			unaffectedBefore++
 		}
@@ -54,7 +49,7 @@ func TestGeneratedProgramsRunAsAtTheRelease(t *testing.T) {
 func TestGeneratorFindsLostEffectsAtTheRelease(t *testing.T) {
 	const seed = 18
 	before, now := release("release9").buildGenerator(t), release("release10").buildGenerator(t)
-	got := findRegressions(t, before, now, before.run(t, seed, 0), now.run(t, seed, 0))
+	got := findRegressions(t, before, now, before.run(t, seed), now.run(t, seed))
 	if !slices.Contains(got, "lost-effect/steady") {
 		t.Errorf("got the regressions %v, want lost effects", got)
 	}
@@ -68,10 +63,8 @@ type programOutcome struct {
 }
 
 // findRegressions returns the kinds of difference that are more frequent in every run of a program on the newer
-// version than in any run on the older one. was and is are the outcomes of the first runs.
-//
-// Which calls and timers a move affects depends on the moment at which it closes a shard, and no release promises that
-// moment. The older version therefore also runs with later changes.
+// version than in any run on the older one. was and is are the outcomes of the first runs. The runs of one seed differ,
+// because it does not determine which shards move.
 func findRegressions(t *testing.T, before, now generator, was, is programOutcome) []string {
 	t.Helper()
 	most, least := maps.Clone(was.Differences), maps.Clone(is.Differences)
@@ -81,15 +74,9 @@ func findRegressions(t *testing.T, before, now generator, was, is programOutcome
 			return slices.Sorted(maps.Keys(least))
 		}
 
-		for range placements {
-			was = before.run(t, is.Seed, maxDelay-maxDelay*time.Duration(run)/confirmations)
-			for kind := range least {
-				most[kind] = max(most[kind], was.Differences[kind])
-			}
-		}
-
-		is = now.run(t, is.Seed, 0)
+		was, is = before.run(t, is.Seed), now.run(t, is.Seed)
 		for kind := range least {
+			most[kind] = max(most[kind], was.Differences[kind])
 			least[kind] = min(least[kind], is.Differences[kind])
 		}
 	}
@@ -121,9 +108,9 @@ func buildGenerator(t *testing.T, checkout string) generator {
 }
 
 // run runs one program. It has few shards, so that its entities often share one.
-func (g generator) run(t *testing.T, seed int, delay time.Duration) (o programOutcome) {
+func (g generator) run(t *testing.T, seed int) (o programOutcome) {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), string(g), "-test.cpu=1", "-report", "-shards=0", fmt.Sprint("-seeds=", seed), fmt.Sprint("-delay=", delay))
+	cmd := exec.CommandContext(t.Context(), string(g), "-test.cpu=1", "-report", "-shards=0", fmt.Sprint("-seeds=", seed))
 	out, err := cmd.CombinedOutput() // a failed run is reported as a difference
 	for line := range bytes.Lines(out) {
 		if json.Unmarshal(line, &o) == nil {

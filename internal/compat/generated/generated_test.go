@@ -16,7 +16,6 @@ import (
 var (
 	seeds   = flag.String("seeds", "1-20", "the seeds to run, such as 1-100,250")
 	shards  = flag.Int("shards", 1000, "the number of shards of each type, or 0 for a small, generated number")
-	delay   = flag.Duration("delay", 0, "how much later the planned change starts")
 	without = flag.String("without", "", "features to leave out, separated by commas")
 	explain = flag.Bool("explain", false, "print each difference, and the nodes' warnings")
 	report  = flag.Bool("report", false, "print each program's differences as JSON instead of checking them")
@@ -34,7 +33,6 @@ func TestPlannedChanges(t *testing.T) {
 		for seed := first; seed <= max(first, last); seed++ {
 			p := generate(seed, strings.Split(*without, ","))
 			p.shards = cmp.Or(*shards, p.shards)
-			p.changeAt += *delay
 			checkProgram(t, p)
 		}
 	}

@@ -44,10 +44,14 @@ type lines struct {
 	seqs  map[string]uint64
 	// before is called before each event is handled.
 	before func(e projection.Envelope[credited]) error
+	// after, if set, is called after an event's row has been inserted.
+	after func(ctx context.Context, tx *sql.Tx, e projection.Envelope[credited]) error
+	// observe is the projection's Observe function.
+	observe func(projection.SliceStats)
 	// together counts the reads of all slices with one statement.
 	together atomic.Int64
-	// indexes are created in addition to the default one.
-	indexes []string
+	// tables and indexes are created in addition to the default ones.
+	tables, indexes []string
 }
 
 func newLines(t *testing.T, schema string) *lines {
@@ -93,10 +97,14 @@ func (l *lines) follow() (b *projection.Bound[credited, *sql.Tx], stop func()) {
 	l.t.Helper()
 	b, err := projection.New(projection.Config[credited, *sql.Tx]{
 		Name: "lines", Source: creditType(), View: projection.PostgreSQL(l.db), PollTo: 50 * time.Millisecond, RetryTo: 50 * time.Millisecond, Timeout: endless,
-		Schema:  []string{"CREATE TABLE line (entity TEXT, seq BIGINT, PRIMARY KEY (entity, seq))"},
+		Observe: l.observe,
+		Schema:  append([]string{"CREATE TABLE line (entity TEXT, seq BIGINT, PRIMARY KEY (entity, seq))"}, l.tables...),
 		Indexes: append([]string{"CREATE INDEX line_seq ON line (seq)"}, l.indexes...),
 		Handle: func(ctx context.Context, tx *sql.Tx, e projection.Envelope[credited]) error {
 			_, err := tx.ExecContext(ctx, "INSERT INTO line VALUES ($1, $2)", e.Entity, int64(e.Seq))
+			if err == nil && l.after != nil {
+				err = l.after(ctx, tx, e)
+			}
 			return errors.Join(err, l.before(e))
 		},
 	}).Bind(countedTails{l.store, &l.together}, persistence.BindOptions{})

@@ -98,11 +98,27 @@ func parseParameter(pair string) (name, value string, ok bool) {
 	return name, value, pair != "" && nameErr == nil && valueErr == nil && !hasSemicolonSeparator(rawName, rawValue)
 }
 
-// warnAboutDropped logs the name of each parameter that parsePostgres ignores. log may be nil.
+// warnAboutDropped logs the name of each parameter that has no effect. log may be nil.
 func warnAboutDropped(ctx context.Context, log *slog.Logger, text string) {
 	_, query, _ := strings.Cut(text, "?")
 	q, _ := url.ParseQuery(query) // as in parsePostgres
-	if log == nil || (!q.Has("schema") && !q.Has("auth")) {
+	if log == nil {
+		return
+	}
+	warn := func(name, remedy string) {
+		log.WarnContext(ctx, "a parameter of the store's URL is ignored", slog.String("parameter", name), slog.String("remedy", remedy))
+	}
+
+	// The driver accepts these parameters, but the store overrides them.
+	if q.Has("connect_timeout") {
+		warn("connect_timeout", "remove it, or set ConnectTimeout in postgres.Config")
+	}
+	if q.Has("pool_max_conns") {
+		warn("pool_max_conns", "remove it, or set Connections in postgres.Config")
+	}
+
+	// Without the store's own parameters, the driver gets the URL unchanged.
+	if !q.Has("schema") && !q.Has("auth") {
 		return
 	}
 
@@ -117,8 +133,7 @@ func warnAboutDropped(ctx context.Context, log *slog.Logger, text string) {
 		}
 
 		for _, dropped := range listParameterNames(pair) {
-			log.WarnContext(ctx, "a parameter of the store's URL is ignored", slog.String("parameter", dropped),
-				slog.String("remedy", "set each parameter once, and separate them with &; in a value, write ; as %3B and % as %25"))
+			warn(dropped, "set each parameter once, and separate them with &; in a value, write ; as %3B and % as %25")
 		}
 	}
 }

@@ -47,6 +47,9 @@ func TestDroppedParametersAreLogged(t *testing.T) {
 		"schema=x&password=a&secret%":                    "(malformed)",
 		"schema=x&schema=secret":                         "schema",
 		"schema=x&&sslmode=disable&password=secret;":     "",
+		"connect_timeout=5&pool_max_conns=9":             "connect_timeout pool_max_conns",
+		"schema=x&pool_max_conns=9":                      "pool_max_conns",
+		"pool_max_conn_idle_time=1m":                     "",
 		"application_name=a;":                            "",
 	} {
 		open, err := postgresOpener("postgres://u@127.0.0.1:1/d?" + query)

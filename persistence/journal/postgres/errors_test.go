@@ -63,10 +63,11 @@ func TestErrorsAreClassified(t *testing.T) {
 
 func TestTemporaryErrorIncludesAdvice(t *testing.T) {
 	for hint, err := range map[string]error{
-		"room on the server's disk": &pgconn.PgError{Severity: "ERROR", Code: "53100"},
-		"lower Connections":         &pgconn.PgError{Severity: "FATAL", Code: "53300"},
-		"pg_stat_activity":          &pgconn.PgError{Severity: "ERROR", Code: "57014"},
-		"firewall":                  fmt.Errorf("dial: %w", errors.Join(&pgconn.ConnectError{Config: &pgconn.Config{}}, context.DeadlineExceeded)),
+		"room on the server's disk":   &pgconn.PgError{Severity: "ERROR", Code: "53100"},
+		"lower Connections":           &pgconn.PgError{Severity: "FATAL", Code: "53300"},
+		"pg_stat_activity":            &pgconn.PgError{Severity: "ERROR", Code: "57014"},
+		"pooler has free connections": errors.Join(&pgconn.ConnectError{Config: &pgconn.Config{}}, context.DeadlineExceeded),
+		"firewall":                    fmt.Errorf("dial: %w", errors.Join(&pgconn.ConnectError{Config: &pgconn.Config{}}, context.DeadlineExceeded)),
 	} {
 		if got := unavailableError("append", err); !strings.Contains(got.Error(), hint) || errors.Is(got, journal.ErrRefused) {
 			t.Errorf("got %v, want it to say %q and not to be a refusal", got, hint)

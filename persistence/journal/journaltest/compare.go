@@ -54,7 +54,7 @@ func Compare(t *testing.T, store, model journal.Journal, seed uint64) {
 	}
 
 	var got string
-	for deadline := time.Now().Add(tailTimeout); got != want && time.Now().Before(deadline); {
+	for deadline := time.Now().Add(tailTimeout(t)); got != want && time.Now().Before(deadline); {
 		if got, err = formatTails(t.Context(), store); err != nil {
 			t.Fatal(err)
 		}

@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/internal/wait"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
@@ -29,9 +30,7 @@ const (
 	crashRounds    = 12
 	// childLife limits how long a child runs, in case its parent was killed without closing the
 	// child's standard input.
-	childLife = 10 * time.Minute
-	// ackWithin limits the wait for acknowledgements of one child.
-	ackWithin = 2 * time.Minute
+	childLife = time.Hour
 	// turnPause is the longest time for which a child leaves a shard to the others.
 	turnPause = 50 * time.Millisecond
 )
@@ -163,7 +162,8 @@ func (p *crashParent) record(t *testing.T, id string, seq uint64, text string) {
 func (p *crashParent) awaitAcks(t *testing.T, n, count int) {
 	t.Helper()
 	c := p.children[n]
-	timeout := time.NewTimer(ackWithin)
+	limit := waittest.Limit(t)
+	timeout := time.NewTimer(limit)
 	defer timeout.Stop()
 	for range count {
 		select {
@@ -173,7 +173,7 @@ func (p *crashParent) awaitAcks(t *testing.T, n, count int) {
 				t.Fatalf("child %d ended by itself: %v\n%s", n, c.cmd.ProcessState, c.stderr)
 			}
 		case <-timeout.C:
-			t.Fatalf("child %d: not %d acknowledgements within %v", n, count, ackWithin)
+			t.Fatalf("child %d: not %d acknowledgements within %v", n, count, limit)
 		}
 	}
 }

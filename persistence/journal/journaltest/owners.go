@@ -156,7 +156,12 @@ func (c *contested) runOwner(ctx context.Context, j journal.Journal, owner int) 
 	return nil
 }
 
-func (c *contested) isOver() bool { return time.Now().After(c.end) }
+// isOver reports whether the time is up. That requires an overlap, which a stalled machine may not have had time for.
+func (c *contested) isOver() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(c.acked) > 0 && c.refusals > 0 && time.Now().After(c.end)
+}
 
 func (c *contested) recordRejection() {
 	c.mu.Lock()

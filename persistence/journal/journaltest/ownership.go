@@ -60,7 +60,7 @@ func checkTypesWithoutOwner(t *testing.T, open Open) {
 	j := openHandle(t, open)
 	tok := claim(t, j, shard(0), 3, 1)
 	mustAppend(t, j, newAppend(tok, "a", 0, "1"))
-	if err := newFollower(j, 0).readUntil(t.Context(), 1); err != nil { // an event may appear a little later
+	if err := newFollower(j, 0).readUntil(t, 1); err != nil { // an event may appear a little later
 		t.Fatal(err)
 	}
 

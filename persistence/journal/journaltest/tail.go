@@ -9,11 +9,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
-// tailTimeout limits the wait for an acknowledged event.
-const tailTimeout = 5 * time.Minute
+// tailTimeout returns how long a test waits for an acknowledged event. A store may need minutes to show it in a tail.
+func tailTimeout(t *testing.T) time.Duration { return max(5*time.Minute, waittest.Limit(t)) }
 
 // follower reads all slices of the type "account", each from its own offset.
 type follower struct {
@@ -117,8 +118,9 @@ func (f *follower) checkPage(n int, page journal.TailPage) error {
 }
 
 // readUntil reads until it has seen want events.
-func (f *follower) readUntil(ctx context.Context, want int) error {
-	ctx, cancel := context.WithTimeout(ctx, tailTimeout)
+func (f *follower) readUntil(t *testing.T, want int) error {
+	limit := tailTimeout(t)
+	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	defer cancel()
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
@@ -132,7 +134,7 @@ func (f *follower) readUntil(ctx context.Context, want int) error {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return fmt.Errorf("saw %d events within %v, want %d", f.count, tailTimeout, want)
+			return fmt.Errorf("saw %d events within %v, want %d", f.count, limit, want)
 		}
 	}
 }
@@ -175,7 +177,7 @@ func checkTail(t *testing.T, open Open) {
 	for i, limit := range []int{0, 1, 7, 10 * journal.MaxPage, 0, 1, 7, 10 * journal.MaxPage} {
 		f := newFollower(openHandle(t, open), limit)
 		f.together = together && i >= 4
-		if err := f.readUntil(t.Context(), want); err != nil {
+		if err := f.readUntil(t, want); err != nil {
 			t.Fatalf("limit %d: %v", limit, err)
 		}
 		if f.count != want {
@@ -204,7 +206,7 @@ func checkTail(t *testing.T, open Open) {
 
 		mustAppend(t, j, newAppend(tok, fmt.Sprint("new ", i), 0, "x"))
 		want++
-		if err := f.readUntil(t.Context(), want); err != nil {
+		if err := f.readUntil(t, want); err != nil {
 			t.Errorf("limit %d: %v", limit, err)
 		}
 	}
@@ -248,7 +250,7 @@ func checkTailRace(t *testing.T, open Open) {
 		wg.Go(func() {
 			f := newFollower(j, 3)
 			f.together = together && n == 1
-			if err := f.readUntil(t.Context(), total); err != nil || f.count != total {
+			if err := f.readUntil(t, total); err != nil || f.count != total {
 				t.Errorf("follower %d: got %d events, want %d: %v", n, f.count, total, err)
 			}
 		})
@@ -267,7 +269,7 @@ func checkTailLargePage(t *testing.T, open Open) {
 	}
 
 	f := newFollower(j, 0)
-	if err := f.readUntil(t.Context(), total); err != nil {
+	if err := f.readUntil(t, total); err != nil {
 		t.Fatal(err)
 	}
 	page, err := j.Tail(t.Context(), journal.SliceOf("account", "a"), "", 0)
@@ -386,7 +388,7 @@ func checkForget(t *testing.T, open Open) {
 	var tail []string
 	offset := journal.Offset("")
 	slice := journal.SliceOf("account", "a")
-	deadline := time.Now().Add(tailTimeout)
+	deadline := time.Now().Add(tailTimeout(t))
 	for len(tail) < 2 && time.Now().Before(deadline) {
 		page, err := j.Tail(t.Context(), slice, offset, 0)
 		if err != nil {
@@ -416,14 +418,14 @@ func checkForgetLast(t *testing.T, open Open) {
 	tok := claim(t, j, shard(0), 1, 1)
 	mustAppend(t, j, newAppend(tok, "a", 0, "1", "2"))
 	f := newFollower(j, 0)
-	if err := f.readUntil(t.Context(), 2); err != nil {
+	if err := f.readUntil(t, 2); err != nil {
 		t.Fatal(err)
 	}
 	forget := newAppend(tok, "a", 2)
 	forget.Forget = true
 	mustAppend(t, j, forget)
 	mustAppend(t, j, newAppend(tok, "a", 2, "3"))
-	if err := f.readUntil(t.Context(), 3); err != nil {
+	if err := f.readUntil(t, 3); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -85,9 +85,10 @@ func startAuditedBank(t *testing.T, views ...string) *auditedBank {
 		}))
 	}
 
+	// Setting PollFrom makes the views poll. With PollTo, they would keep their rate on a table that seems merely slow.
 	for _, name := range views {
 		entities = append(entities, projection.New(projection.Config[deposited, projection.NoTx]{
-			Name: name, Source: accounts, View: projection.Idempotent(nil), PollTo: time.Second,
+			Name: name, Source: accounts, View: projection.Idempotent(nil), PollFrom: projection.DefaultPollFrom,
 			Handle: func(context.Context, projection.NoTx, projection.Envelope[deposited]) error { return nil },
 		}))
 	}

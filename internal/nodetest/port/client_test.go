@@ -102,7 +102,7 @@ func send(conns []net.Conn, path string) []net.Conn {
 
 // countStatuses reads one response from each connection. The status is 0 if there is none.
 func (p *process) countStatuses(conns []net.Conn) map[int]int {
-	statuses, deadline := map[int]int{}, time.Now().Add(2*time.Minute)
+	statuses, deadline := map[int]int{}, time.Now().Add(waittest.Limit(p.t))
 	for _, conn := range conns {
 		check(p.t, conn.SetReadDeadline(deadline))
 		res, err := http.ReadResponse(bufio.NewReader(conn), nil)

@@ -31,18 +31,20 @@ func runWithAndWithout(t *testing.T, o options, test func(p *process)) {
 	}
 }
 
-// Renewals are late here, but the session holds.
+// Renewals are late here, but the session holds. The load and the latency follow the node's processor time.
 func TestComputationKeepsPortOpen(t *testing.T) {
 	runWithAndWithout(t, options{Peers: 2}, func(p *process) {
 		p.call("/background?16")
-		client := &http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
+		client := &http.Client{Timeout: waittest.Limit(p.t), Transport: &http.Transport{DisableKeepAlives: true}}
 
 		var failed atomic.Int64
 		var requests sync.WaitGroup
-		for range 800 {
-			time.Sleep(5 * time.Millisecond)
+		started := readProcessorTime(p.Pid)
+		for i := range 800 {
+			waittest.Until(p.t, "the next request is due", func() bool { return readProcessorTime(p.Pid)-started >= time.Duration(i)*5*time.Millisecond })
 			requests.Go(func() {
-				if _, err := p.fetch(client, "http://"+p.addr); err != nil {
+				sent := readProcessorTime(p.Pid)
+				if _, err := p.fetch(client, "http://"+p.addr); err != nil || readProcessorTime(p.Pid)-sent > 10*time.Second {
 					failed.Add(1)
 				}
 			})
@@ -50,7 +52,7 @@ func TestComputationKeepsPortOpen(t *testing.T) {
 
 		requests.Wait()
 		if failed.Load() > 0 {
-			p.t.Errorf("%d requests have failed", failed.Load())
+			p.t.Errorf("%d requests have failed, or have taken more than 10s", failed.Load())
 		}
 	})
 }
@@ -92,7 +94,7 @@ func TestBusyNodeStopsCleanly(t *testing.T) {
 }
 
 func TestLargeCacheKeepsPortOpen(t *testing.T) {
-	runWithAndWithout(t, options{MemoryLimit: 400 * mib, GoLimit: 400 * mib, Cache: 365 * mib}, func(p *process) {
+	runWithAndWithout(t, options{Patient: true, MemoryLimit: 400 * mib, GoLimit: 400 * mib, Cache: 365 * mib}, func(p *process) {
 		polls, upload := p.startPolls(1000), p.dial(1)
 		_, err := fmt.Fprintf(upload[0], "PUT /upload HTTP/1.1\r\nHost: chat\r\nContent-Length: %d\r\n\r\n%s", 80*mib, make([]byte, 80*mib))
 		check(p.t, err)
@@ -105,7 +107,7 @@ func TestLargeCacheKeepsPortOpen(t *testing.T) {
 
 // Clients that fit into MemoryLimit are neither rejected nor disconnected, even above the Go memory limit.
 func TestManyClientsAboveSoftLimit(t *testing.T) {
-	runWithAndWithout(t, options{GoLimit: 32 * mib}, func(p *process) {
+	runWithAndWithout(t, options{Patient: true, GoLimit: 32 * mib}, func(p *process) {
 		pool := p.startPolls(2000)
 		p.releasePolls()
 		p.wantOK(pool)

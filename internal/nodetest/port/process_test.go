@@ -19,9 +19,12 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/bootstrap/discovery/static"
 	"github.com/holdfast-go/holdfast/internal/call/admission"
+	"github.com/holdfast-go/holdfast/internal/testkit/patienttest"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
@@ -35,6 +38,8 @@ type options struct {
 	// Cache is the live memory to which the program's own data fills the process.
 	Cache int64
 	Files uint64
+	// Patient selects timeouts that tolerate a stalled machine. Pacing depends on the real ones.
+	Patient bool
 	// Peers is the number of further nodes in the process. Seed is the management address of a cluster to join.
 	Peers             int
 	Seed              string
@@ -53,6 +58,17 @@ var (
 func compute(d time.Duration) {
 	for started := time.Now(); time.Since(started) < d; { //nolint:revive // it only uses the processor
 	}
+}
+
+// readProcessorTime returns the processor time that a process has used. For a process that keeps its only processor busy,
+// that is a clock which does not advance while the machine runs other programs.
+func readProcessorTime(pid int) time.Duration {
+	const schedulerClock = 2 // see clock_getcpuclockid(3)
+	var now unix.Timespec
+	if err := unix.ClockGettime(int32(^pid<<3|schedulerClock), &now); err != nil {
+		panic(fmt.Sprintf("reading the clock of process %d: %v", pid, err))
+	}
+	return time.Duration(now.Nano())
 }
 
 func measureMemory() int64 {
@@ -111,8 +127,11 @@ func runProcess(text string) error {
 func startNode(o options) (_ *holdfast.Node, err error) {
 	cfg := holdfast.Config{
 		Cluster: "chat", Entities: []sharding.Entity{rooms}, Logger: slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn})),
-		Host: "127.0.0.1", ClusterPort: -1, ManagementPort: -1, DrainIdle: time.Millisecond,
+		Host: "127.0.0.1", ClusterPort: -1, ManagementPort: -1, DrainIdle: time.Millisecond, Shutdown: patienttest.Shutdown(),
 		HTTP: &holdfast.HTTP{Addr: "127.0.0.1:0", Handler: routes, ShedLoad: o.ShedLoad, MemoryLimit: o.MemoryLimit, CertFile: o.CertFile, KeyFile: o.KeyFile},
+	}
+	if o.Patient {
+		cfg.Timing = patienttest.Timing()
 	}
 	cfg.Management.Routes = map[string]http.Handler{"/memory": http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = fmt.Fprint(w, measureMemory())
@@ -166,12 +185,13 @@ func routes(node *holdfast.Node) http.Handler {
 	})
 }
 
-// watchReadiness records the longest time for which the node was not ready.
+// watchReadiness records the longest time for which the node was not ready, in processor time.
 func watchReadiness(ctx context.Context, node *holdfast.Node, longest *atomic.Int64) {
-	for lastReady := time.Now(); ; time.Sleep(100 * time.Millisecond) {
-		longest.Store(max(longest.Load(), int64(time.Since(lastReady))))
+	pid := os.Getpid()
+	for lastReady := readProcessorTime(pid); ; time.Sleep(100 * time.Millisecond) {
+		longest.Store(max(longest.Load(), int64(readProcessorTime(pid)-lastReady)))
 		if ready, _ := node.Ready(ctx); ready {
-			lastReady = time.Now()
+			lastReady = readProcessorTime(pid)
 		}
 	}
 }

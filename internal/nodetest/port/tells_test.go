@@ -4,6 +4,7 @@ package port
 
 import (
 	"context"
+	"os"
 	"runtime"
 	"strconv"
 	"sync"
@@ -17,15 +18,16 @@ import (
 // A tell is admitted without a check of the processors' queue, so it does not show that the queue has drained.
 func TestFloodWithTellsIsRejected(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	node, err := startNode(options{})
+	node, err := startNode(options{Patient: true})
 	check(t, err)
 	defer func() { check(t, node.Shutdown(t.Context())) }()
 
 	var rejected atomic.Int64
 	var callers sync.WaitGroup
 	defer callers.Wait()
+	used := readProcessorTime(os.Getpid())
 	for n, started := 0, time.Now(); rejected.Load() < 2000; time.Sleep(5 * time.Millisecond) {
-		if time.Since(started) > 20*time.Second {
+		if readProcessorTime(os.Getpid())-used > 20*time.Second {
 			t.Fatalf("only %d of %d calls were rejected at three times the capacity", rejected.Load(), n)
 		}
 

@@ -272,8 +272,9 @@ func TestFleetSurvivesCrash(t *testing.T) {
 				}
 
 				t.Logf("the surviving nodes have closed %d sockets of their %d devices", early, devices-lost)
-				// At 70%, the surviving devices reconnect about once. Many more closes would mean that they feed the overload.
-				if most := (devices - lost) * 3 / 2; early > most {
+				// At 70%, a surviving device can be closed once for a delayed message, and once more for its first message after
+				// it has reconnected. More closes would mean that the devices feed the overload.
+				if most := (devices - lost) * 2; early > most {
 					f.Errorf("the surviving nodes have closed %d sockets because of delays, want at most %d", early, most)
 				}
 			})

@@ -160,6 +160,33 @@ func TestLeaseFollowsStoreLostAfter(t *testing.T) {
 	}
 }
 
+func TestStoreLostAfterFlag(t *testing.T) {
+	slowtest.Skip(t)
+
+	for _, tt := range []struct {
+		lostAfter, lease time.Duration // of the program
+		variable, flags  string
+		want             time.Duration
+		wantLease        string
+	}{
+		{0, 0, "3m", "", 3 * time.Minute, "3m0s"},
+		{0, 0, "3m", "--store-lost-after=2m --profile=fast", 2 * time.Minute, "2m0s"},
+		{0, 0, "", "--store-lost-after=-1s", -time.Second, "none"},
+		{time.Hour, 0, "", "", time.Hour, "1h0m0s"},
+		{time.Hour, 0, "3m", "", 3 * time.Minute, "3m0s"},
+		{0, time.Minute, "3m", "", 3 * time.Minute, "3m0s"},
+		{0, time.Hour, "3m", "", 3 * time.Minute, "1h0m0s"},
+		{0, -1, "3m", "", 3 * time.Minute, "none"},
+	} {
+		t.Setenv("HOLDFAST_STORE_LOST_AFTER", tt.variable)
+		p := shop()
+		p.Config.StoreLostAfter, p.Config.Timing.Lease = tt.lostAfter, tt.lease
+		if cfg, log := readEffectiveConfig(t, p, tt.flags); cfg.StoreLostAfter != tt.want || !strings.Contains(log, `"lease":"`+tt.wantLease+`"`) {
+			t.Errorf("%+v: got %v and the log %s", tt, cfg.StoreLostAfter, log)
+		}
+	}
+}
+
 func TestParameterWithoutStrategy(t *testing.T) {
 	slowtest.Skip(t)
 

@@ -8,6 +8,18 @@ import (
 // readyMessage is logged when a node has started.
 const readyMessage = "node is ready"
 
+// logReady logs readyMessage, with the settings that should be the same on all nodes.
+func (n *Node) logReady(ctx context.Context) {
+	attrs := []slog.Attr{
+		slog.String("addr", n.Self().Addr), slog.String("management", n.ManagementAddr()), slog.Uint64("generation", n.View().Generation),
+		slog.String("lease", n.cfg.describeLease()),
+	}
+	if retention := n.store.Retention(); retention > 0 {
+		attrs = append(attrs, slog.String("retention", retention.String()))
+	}
+	n.cfg.Logger.LogAttrs(ctx, slog.LevelInfo, readyMessage, attrs...)
+}
+
 // describeLease returns the duration of the lease in the store for readyMessage, or "none".
 func (c Config) describeLease() string {
 	if c.Journal == nil || c.Timing.Lease < 0 {

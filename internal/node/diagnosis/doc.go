@@ -31,6 +31,6 @@
 //
 // # Concurrency
 //
-// One goroutine polls, one writes to the store and one compares clocks. All methods are safe for
+// One goroutine polls, one writes to the store and one compares the members. All methods are safe for
 // concurrent use.
 package diagnosis

@@ -177,6 +177,9 @@ func (s *Store) Erases() {}
 // Keeps implements journal.Keeper.
 func (s *Store) Keeps() {}
 
+// Retention returns how long the store keeps the record of a command. See [Config].Retention.
+func (s *Store) Retention() time.Duration { return s.cfg.Retention }
+
 // Close implements journal.Journal. It waits for running calls to finish.
 func (s *Store) Close() error {
 	s.mu.Lock()

@@ -90,7 +90,7 @@ func TestConfigReportsEveryProblemAtOnce(t *testing.T) {
 }
 
 func TestParseURL(t *testing.T) {
-	c, err := ParseURL("dynamodb://my-bank.v1?region=eu-west-1&endpoint=http%3A%2F%2F127.0.0.1:8000&fence=activation&tail=off&retention=720h")
+	c, err := ParseURL("dynamodb://my-bank.v1?region=eu-west-1&endpoint=http%3A%2F%2F127.0.0.1:8000&fence=activation&tail=off&retention=30d")
 	want := Config{Table: "my-bank.v1", Region: "eu-west-1", Endpoint: "http://127.0.0.1:8000", FenceAtActivation: true, NoTail: true, Retention: 720 * time.Hour}
 	if err != nil || !reflect.DeepEqual(c, want) {
 		t.Errorf("got %+v %v, want %+v", c, err, want)
@@ -102,7 +102,7 @@ func TestParseURL(t *testing.T) {
 	for _, bad := range []string{
 		"", "bank", "postgres://bank", "dynamodb://bank/x", "dynamodb://?region=a", "dynamodb://bank?regoin=a",
 		"dynamodb://bank?tail=on", "dynamodb://bank?endpoint=x", "dynamodb://user:pass@bank", "dynamodb://bank?a=%zz", "dynamodb://ba%zz",
-		"dynamodb://bank?retention=30d", "dynamodb://bank?retention=0s",
+		"dynamodb://bank?retention=30", "dynamodb://bank?retention=0s",
 	} {
 		if c, err := ParseURL(bad); err == nil {
 			t.Errorf("%q: got %+v, want an error", bad, c)

@@ -10,7 +10,7 @@
 //	                                           ?auth=iam for IAM authentication of RDS
 //	dynamodb://table?region=eu-central-1       see dynamodb.ParseURL
 //
-// In every URL, a parameter such as ?retention=720h sets [Config].Retention.
+// In every URL, a parameter such as ?retention=720h or ?retention=30d sets [Config].Retention.
 //
 // Errors and the result of [Name] never contain passwords.
 //

@@ -4,7 +4,8 @@ import (
 	"context"
 	"fmt"
 	"strings"
-	"time"
+
+	"github.com/holdfast-go/holdfast/internal/cli"
 )
 
 // cutRetention returns a URL without the parameter retention, and the values of that parameter. It leaves the other
@@ -41,9 +42,9 @@ func withRetention(text string, parse func(string) (opener, error)) (opener, err
 		return open, err
 	}
 
-	retention, err := time.ParseDuration(values[0])
+	retention, err := cli.ParseDuration(values[0])
 	if err != nil || retention <= 0 || len(values) > 1 { // a malformed value may include a password, so it is not shown
-		return nil, fmt.Errorf("%w: retention must be one positive duration, such as 720h for 30 days", ErrURL)
+		return nil, fmt.Errorf("%w: retention must be one positive duration, such as 36h or 30d", ErrURL)
 	}
 	return func(ctx context.Context, c Config) (Store, error) {
 		c.Retention = retention

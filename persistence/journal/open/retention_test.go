@@ -16,6 +16,8 @@ func TestRetentionInURL(t *testing.T) {
 	}{
 		{"sqlite://a.db", "sqlite://a.db", 1},
 		{"sqlite://a%3F.db?retention=720h\n", "sqlite://a%3F.db", 720},
+		{"sqlite://a.db?retention=7d", "sqlite://a.db", 168},
+		{"postgres://h/d?retention=1d12h", "postgres://h/d", 36},
 		{"postgres://h/d?retention=72h", "postgres://h/d", 72},
 		{"postgres://h/d?sslmode=require&retention=72h&password=a+b;c", "postgres://h/d?sslmode=require&password=a+b;c", 72},
 	} {
@@ -39,7 +41,7 @@ func TestRetentionInURL(t *testing.T) {
 
 func TestInvalidRetention(t *testing.T) {
 	for _, store := range []string{"sqlite://a.db", "postgres://h/d"} {
-		for _, value := range []string{"", "30d", "0s", "-1h", "1h&retention=2h"} {
+		for _, value := range []string{"", "30", "0d", "1w", "0s", "-1h", "1h&retention=2h"} {
 			if err := Check(store + "?retention=" + value); !errors.Is(err, ErrURL) {
 				t.Errorf("%s with %q: got %v, want ErrURL", store, value, err)
 			}

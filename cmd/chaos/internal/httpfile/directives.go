@@ -10,29 +10,58 @@ import (
 	"strings"
 )
 
+// spaces is the content of a character class with all Unicode spaces, including those without a width. Text that is
+// pasted from a web page or a word processor often contains them.
+const spaces = `\s\v\x{85}\p{Z}\x{200B}\x{2060}\x{FEFF}`
+
+const (
+	statusList   = `([\s,]+[2-4]\d\d)+`
+	titlePattern = `^@(expect\b\s*[^\s-].*|status` + statusList + `|volatile|\w+\s.*\sto\s+\$([.\[].*)?\s+in\s.*)$`
+)
+
 var (
-	directive = regexp.MustCompile(`^[#/]+\s*(@[\w-]+)\s*(.*)$`)
+	directive = compileWithSpaces(`^[#/]+\s*(@[\w-]+)\s*(.*)$`)
 	// titleDirective matches the titles that are directives, as opposed to a title such as "@status of the order".
 	// It includes any name with the arguments of @adds, so that a typo is reported.
-	titleDirective = regexp.MustCompile(`^@(expect\b\s*[^\s-].*|status([\s,]+[2-4]\d\d)+|volatile|\w+\s.*\sto\s+\$([.\[].*)?\s+in\s.*)$`)
-	placeholder    = regexp.MustCompile(`\{\{[^{}]*\}\}`)
+	titleDirective = compileWithSpaces(titlePattern)
+	statusLine     = compileWithSpaces(`^@status` + statusList + `[\s,]*$`)
+	commentStart   = compileWithSpaces(`^[\s#/]+`)
+	nameStart      = compileWithSpaces(`^[\s=]+`)
+	listItem       = compileWithSpaces(`[^\s,]+`)
+
+	// These match only if the spaces are in ASCII.
+	plainDirective = regexp.MustCompile(`^[#/]+\s*@`)
+	plainTitle     = regexp.MustCompile(titlePattern)
+
+	placeholder = regexp.MustCompile(`\{\{[^{}]*\}\}`)
 	// jsonLine matches the comments that can only be a part of a JSON value.
 	jsonLine = regexp.MustCompile(`^("[^"]*"\s*:|[}\]]+$)`)
 )
+
+// compileWithSpaces compiles a pattern in which \s matches all Unicode spaces. In a character class, \s must come first.
+func compileWithSpaces(pattern string) *regexp.Regexp {
+	return regexp.MustCompile(strings.NewReplacer(`[\s`, `[`+spaces, `[^\s`, `[^`+spaces, `\s`, `[`+spaces+`]`).Replace(pattern))
+}
 
 func isComment(text string) bool {
 	return strings.HasPrefix(text, "#") || strings.HasPrefix(text, "//")
 }
 
-func trimComment(text string) string { return strings.TrimSpace(strings.TrimLeft(text, "#/ \t")) }
+func trimComment(text string) string {
+	return strings.TrimSpace(commentStart.ReplaceAllString(text, ""))
+}
 
 // parseTitle applies a directive on a separator to the next request.
 func (p *parser) parseTitle(l line) error {
 	title := trimComment(l.text)
-	if !titleDirective.MatchString(title) && !p.isSharedDirective(title) {
-		return nil
+	comment := line{l.number, "# " + title}
+	switch {
+	case plainTitle.MatchString(title), p.isSharedDirective(title):
+		return p.applyDirective(comment)
+	case titleDirective.MatchString(title):
+		return p.applyIfValid(comment)
 	}
-	return p.parseComment(line{l.number, "# " + title})
+	return nil
 }
 
 // isSharedDirective reports whether a title consists of @shared and variables of the file, which may be defined later.
@@ -53,6 +82,35 @@ func (p *parser) isSharedDirective(title string) bool {
 
 // parseComment applies a directive, such as @expect, to the current request. It ignores other comments.
 func (p *parser) parseComment(l line) error {
+	if plainDirective.MatchString(l.text) {
+		return p.applyDirective(l)
+	}
+	return p.applyIfValid(l)
+}
+
+// applyIfValid handles a comment that can be a directive only because of its non-ASCII spaces. Existing files may rely
+// on such a comment being ignored, so it is not an error if the directive is unknown, is malformed or has no request.
+func (p *parser) applyIfValid(l line) error {
+	m := directive.FindStringSubmatch(l.text)
+	if m == nil {
+		return nil
+	}
+
+	text, name, value := trimComment(l.text), m[1], m[2]
+	isValid := name == "@name" || name == "@volatile" || (name == "@expect" && value != "") ||
+		(name == "@adds" && addition.MatchString(value)) || statusLine.MatchString(text) || p.isSharedDirective(text)
+	if !isValid {
+		return nil
+	}
+
+	last := p.lastDirective
+	err := p.applyDirective(l)
+	p.lastDirective = last
+	return err
+}
+
+// applyDirective applies the directive in a comment, if any, and rejects one that is unknown or malformed.
+func (p *parser) applyDirective(l line) error {
 	m := directive.FindStringSubmatch(l.text)
 	if m == nil {
 		return nil
@@ -65,7 +123,7 @@ func (p *parser) parseComment(l line) error {
 
 	switch {
 	case name == "@name":
-		t.name = strings.TrimLeft(value, "= \t")
+		t.name = nameStart.ReplaceAllString(value, "")
 		return nil
 	case name == "@expect":
 		whole, err := joinExpectation(value, p.lines[l.number:])
@@ -104,7 +162,7 @@ func (p *parser) parseComment(l line) error {
 	return nil
 }
 
-func splitList(text string) []string { return strings.Fields(strings.ReplaceAll(text, ",", " ")) }
+func splitList(text string) []string { return listItem.FindAllString(text, -1) }
 
 // joinExpectation returns the value of @expect, including the following comments if they complete its JSON. A fragment
 // that they do not continue, such as {"balance":100, is returned unchanged, and is then expected as text.

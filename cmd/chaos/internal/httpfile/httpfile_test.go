@@ -48,6 +48,7 @@ var accepted = [][2]string{
 	{"@n=1\n### @expect [{\n// \"a\": {{n}}\n\n// }]\n# a remark\nGET /", `GET / expects [{ "a": 1  }]`},
 	{"# @expect {\"a\":1\n# \"a\" is in cents\nGET /", `GET / expects {"a":1`},
 	{"### @status of the order\n# @shared = 1\n# @adds = 2\nGET /\n### @volatile data\n### @expected", "GET /"},
+	{"#\u00a0@expect\u00a010\u00a0kg\nGET /", "GET / expects 10\u00a0kg"},
 	{"# @shared a\n@a=1\n### @adds -{{a}}.5 to $.b[0] in my sum\nPUT /\n###\n# @name my sum\nGET /{{a}}", "GET /1"},
 }
 
@@ -119,6 +120,7 @@ func TestFilesFromEditors(t *testing.T) {
 		"header-in-variable":   "line 4: a header's name cannot be a variable",
 		"name-with-spaces":     "POST /accounts",
 		"name-repeated":        "GET /accounts/b",
+		"no-break-space":       `GET /accounts/alice expects {"balance":100}`,
 		"keep-working":         "GET /log?from=a%2Fb&q=x+y expects [done]",
 	} {
 		data, err := os.ReadFile("testdata/" + name + ".http")
@@ -133,6 +135,58 @@ func TestFilesFromEditors(t *testing.T) {
 		}
 		if !strings.Contains(fmt.Sprint(got, err), want) {
 			t.Errorf("%s: got %q and %v, want %q", name, got, err, want)
+		}
+	}
+}
+
+// unusualSpaces are spaces that text from a web page or a word processor can contain.
+var unusualSpaces = []string{"\u00a0", "\u202f", "\u2009", "\u3000", "\u200b", "\ufeff", " \u00a0 "}
+
+// describeDirectives formats everything that the directives of a file have set.
+func describeDirectives(text string) string {
+	f, err := Parse([]byte(text), getenv)
+	if err != nil {
+		return err.Error()
+	}
+
+	out := fmt.Sprint(f.shared)
+	for _, t := range f.Templates {
+		out += fmt.Sprintf(" %q %v %v %v %d", t.name, t.expect, t.Statuses, t.Volatile, len(t.adds))
+	}
+	return out
+}
+
+func TestUnusualSpacesInDirectives(t *testing.T) {
+	const requests = "\nPUT /\n###\n@a=1\n@b=2\n# @name sum\nGET /"
+	directives := []string{
+		"@expect_paid", "@expect_{\n#_\"a\":1}", "@expect_{\"a\":1\n#_@volatile\n#_}", "@status_404,_409", "@volatile", "@name_=_put",
+		"@shared_a_b", "@adds_1_to_$.n_in_sum",
+	}
+
+	for _, directive := range directives {
+		for _, form := range []string{"#_", "# ", "//_", "###_", "### ", "###_#_"} {
+			text := form + directive + requests
+			want := describeDirectives(strings.ReplaceAll(text, "_", " "))
+			for _, space := range unusualSpaces {
+				if got := describeDirectives(strings.ReplaceAll(text, "_", space)); got != want {
+					t.Errorf("%q with %+q: got %s, want %s", form+directive, space, got, want)
+				}
+			}
+		}
+	}
+}
+
+// A comment that is not a valid directive is ignored after an unusual space, although it is an error after an ordinary one.
+func TestUnusualSpacesInOtherComments(t *testing.T) {
+	want := describeDirectives("GET /")
+	for _, comment := range []string{
+		"#_@todo check this", "//_@author Eve", "#_@status 404 is rare", "#_@status 500", "#_@expect", "#_@shared by all users", "#_@adds a fee",
+		"###_@status_of_the_order", "#_@expect paid\n#_GET /old\n###", "### @status_404\n###",
+	} {
+		for _, space := range unusualSpaces {
+			if got := describeDirectives(strings.ReplaceAll(comment, "_", space) + "\nGET /"); got != want {
+				t.Errorf("%q with %+q: got %s, want %s", comment, space, got, want)
+			}
 		}
 	}
 }

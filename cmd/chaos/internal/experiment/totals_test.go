@@ -106,7 +106,7 @@ func TestPartialTransfer(t *testing.T) {
 	file := "# @status 409\n# @adds 100 to $.balance in other\n" + sharedAccount + "###\n# @name other\nGET /{{id}}#other\n"
 	edits := []string{"-150", "-1e9"}
 	runBanks(t, []bankCase{
-		{name: "may have run", file: file, edits: edits, serve: failWrites(409, `{"mayHaveRun":true}`), want: `passed.*warning: \d rejected write`},
+		{name: "may have run", file: file, edits: edits, serve: failWrites(409, `{"mayHaveRun":true}`), want: `passed.*warning: \d rejected write[^\n]*effect \(line 8\)`},
 		{
 			name: "constant sum", file: sharedAccount, edits: []string{"@adds {{out}}", "@adds 0"}, want: `failed.*session:[^<]*status 409[^\n]*during fault 2`,
 			serve: func(b *bank, q call) (int, string) {

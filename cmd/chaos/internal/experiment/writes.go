@@ -35,8 +35,10 @@ type writeID struct {
 type write struct {
 	attempts int
 	outcome  outcome
-	// mayBePartial is set if the service has rejected the write after it may have changed something.
+	// mayBePartial is set if the service has rejected the write after it may have changed something. partialLine is
+	// then the line of the rejected request.
 	mayBePartial bool
+	partialLine  int
 	// amounts are the additions, by the keys of their totals.
 	amounts map[string]*big.Rat
 	history *history
@@ -76,7 +78,10 @@ func (r *run) recordWrite(e *exchange) {
 	}
 
 	w.attempts++
-	w.mayBePartial = w.mayBePartial || (e.Class == load.Refused && e.mayHaveRun)
+	if e.Class == load.Refused && e.mayHaveRun {
+		w.mayBePartial = true
+		w.partialLine = e.request.Line
+	}
 	if w.accepted == 0 && e.Good() && e.Status < 400 {
 		w.accepted = e.Done
 	}
@@ -143,19 +148,32 @@ func (r *run) describeWrites() []report.Check {
 		lines = append(lines, report.Check{Name: WarningPrefix + "no new write with an Idempotency-Key" + remedy})
 	}
 
-	if n := r.countPartialWrites(); n > 0 {
+	if n, requests := r.findPartialWrites(); n > 0 {
 		lines = append(lines, report.Check{Name: WarningPrefix + formatCount(n, "rejected write has", "rejected writes have") +
-			` "mayHaveRun":true, so the totals allow a partial effect`})
+			` "mayHaveRun":true, so the totals allow a partial effect (` + formatLines(requests) + ")"})
 	}
 	return lines
 }
 
-// countPartialWrites returns the number of rejected writes that may have changed only some of their totals.
-func (r *run) countPartialWrites() (n int) {
+// findPartialWrites returns the number of rejected writes that may have changed only some of their totals, and the
+// distinct lines of their requests in ascending order.
+func (r *run) findPartialWrites() (n int, lines []int) {
 	for _, w := range r.outcomes {
 		if w.mayBePartial && w.outcome == unknown && len(w.amounts) > 1 {
-			n++
+			lines = append(lines, w.partialLine)
 		}
 	}
-	return n
+
+	n = len(lines)
+	slices.Sort(lines)
+	return n, slices.Compact(lines)
+}
+
+// formatLines returns a text such as "line 8, line 14".
+func formatLines(lines []int) string {
+	texts := make([]string, len(lines))
+	for i, line := range lines {
+		texts[i] = fmt.Sprint("line ", line)
+	}
+	return strings.Join(texts, ", ")
 }

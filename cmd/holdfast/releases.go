@@ -9,7 +9,12 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
-// releaseOverview reports whether a rollback to a release is possible.
+// uncheckedNote follows the lines about releases, which could otherwise be mistaken for the approval of a rollback.
+const uncheckedNote = `Not checked: the fields of events and states, snapshots, and unfinished workflows.
+Before a rollback, run check-store with the build that you want to return to.
+`
+
+// releaseOverview reports the stored events whose name or version a release does not know.
 type releaseOverview struct {
 	Cluster string    `json:"cluster"`
 	Release string    `json:"release"`

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"encoding/json"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -33,6 +34,8 @@ func TestReleasesShowRollbackSafety(t *testing.T) {
 		"journal inspect sqlite://" + path: {
 			"Release 42 of cluster bank knows the names and versions of all events.\n",
 			"Release 41 of cluster bank cannot read 6 events, stored since 2026-11-02 09:02 UTC: noted of account, version 1; sealed of account, version 1. It would fail to load their entities.\n",
+			"Not checked: the fields of events and states, snapshots, and unfinished workflows.",
+			"run check-store with the build that you want to return to.\n",
 		},
 		"journal inspect --json sqlite://" + path: {`"release": "41"`, `"unread": 6`, `"since": "2026-11-02T09:02:00Z"`},
 	} {
@@ -42,6 +45,9 @@ func TestReleasesShowRollbackSafety(t *testing.T) {
 			if code != 0 || !strings.Contains(out.String(), text) {
 				t.Errorf("holdfast %s: got exit code %d and\n%s\nwant %q", args, code, out.String(), text)
 			}
+		}
+		if strings.Contains(args, "--json") && !json.Valid(out.Bytes()) {
+			t.Errorf("holdfast %s: got\n%s\nwant only JSON", args, out.String())
 		}
 	}
 }

@@ -123,8 +123,12 @@ func (r *run) sendLoad(ctx context.Context, q *httpfile.Request, h *history) (*e
 		return e, nil
 	}
 
-	// A timeout is judged after the change, when the evidence of an overload or of a node's crash has arrived.
-	if p := r.phases[len(r.phases)-1]; p.planned && e.Sent >= p.from && !e.timeout {
+	// No request may fail during a planned change, such as a rolling update, so a failure stops the run immediately. The
+	// exception is a timeout, which an overloaded machine or a crashed node may explain. It is only retained here, and
+	// findFailure returns it after the change, when that evidence has arrived.
+	current := r.phases[len(r.phases)-1]
+	sentInPlannedChange := current.planned && e.Sent >= current.from
+	if sentInPlannedChange && !e.timeout {
 		r.fail(e.newViolation(check.NoneFailed, expectedInChange))
 	}
 	return e, r.retainExchange(&r.failures, e)

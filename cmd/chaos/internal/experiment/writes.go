@@ -16,6 +16,7 @@ import (
 // of a retry does not prove that an earlier attempt had no effect.
 type outcome int
 
+// The outcomes are ranked, from certainly no effect to a certain effect.
 const (
 	rejected outcome = iota
 	unknown
@@ -69,7 +70,8 @@ func (e *exchange) classifyWrite() outcome {
 	return unknown
 }
 
-// recordWrite adds an attempt to its write. The caller must hold r.mu.
+// recordWrite adds an attempt to its write. The write takes its outcome, session and amounts from the first attempt with
+// the highest outcome, in the order rejected, unknown, acknowledged. The caller must hold r.mu.
 func (r *run) recordWrite(e *exchange) {
 	w := r.outcomes[e.identifyWrite()]
 	if w == nil {
@@ -85,7 +87,9 @@ func (r *run) recordWrite(e *exchange) {
 	if w.accepted == 0 && e.Good() && e.Status < 400 {
 		w.accepted = e.Done
 	}
-	if w.attempts > 1 && e.classifyWrite() <= w.outcome {
+
+	raisesOutcome := w.attempts == 1 || e.classifyWrite() > w.outcome
+	if !raisesOutcome {
 		return
 	}
 

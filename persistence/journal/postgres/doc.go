@@ -51,8 +51,8 @@
 // later commit is confirmed.
 //
 // The store never cancels an append, so a commit that is waiting for a synchronous standby stays
-// hidden from other nodes. It becomes visible without confirmation if the primary restarts, if an
-// operator interrupts its server process, or if a node of release 9 wrote it.
+// hidden from other nodes. It becomes visible without confirmation if the primary restarts, or if an
+// operator interrupts its server process.
 //
 // Config sets the timeouts for connections and statements. If a statement waits too long for a
 // lock, the server cancels it, so the statement has certainly written nothing. Connections are

@@ -114,36 +114,13 @@ func (l *lastHost) close() {
 	l.probes.Wait()
 }
 
-// watchConnection makes cc remember its host if earlier hosts have delayed it, and otherwise forget the remembered one.
-// The driver reports only the address, so the lookups are recorded too.
+// watchConnection updates l when cc has connected. If the connection was slow and did not go to the first host, l
+// remembers its host. Otherwise l forgets the remembered one.
 func (l *lastHost) watchConnection(cc *pgconn.Config) {
-	type resolution struct{ host, ip string }
-	var resolved sync.Map
-
-	lookUp := cc.LookupFunc
-	cc.LookupFunc = func(ctx context.Context, host string) ([]string, error) {
-		ips, err := lookUp(ctx, host)
-		for _, ip := range ips {
-			resolved.Store(resolution{host, net.ParseIP(ip).String()}, true)
-		}
-		return ips, err
-	}
-
 	hosts := listHosts(cc)
-	findHost := func(conn net.Conn) *pgconn.FallbackConfig {
-		addr, ok := conn.RemoteAddr().(*net.TCPAddr)
-		if !ok {
-			return nil
-		}
-		for _, h := range hosts {
-			if _, found := resolved.Load(resolution{h.Host, addr.IP.String()}); found && int(h.Port) == addr.Port {
-				return h
-			}
-		}
-		return nil
-	}
-
+	findHost := trackHosts(cc, hosts)
 	slowAt := time.Now().Add(min(slowConnect, cc.ConnectTimeout))
+
 	next := cc.AfterConnect // a Login may have set it
 	cc.AfterConnect = func(ctx context.Context, conn *pgconn.PgConn) error {
 		host := findHost(conn.Conn())
@@ -156,6 +133,35 @@ func (l *lastHost) watchConnection(cc *pgconn.Config) {
 			return nil
 		}
 		return next(ctx, conn)
+	}
+}
+
+// trackHosts returns a function that finds the host to which a connection of cc has gone, or returns nil. The driver
+// reports only the IP address of a connection, so trackHosts makes cc record the results of its lookups.
+func trackHosts(cc *pgconn.Config, hosts []*pgconn.FallbackConfig) func(net.Conn) *pgconn.FallbackConfig {
+	type resolution struct{ host, ip string }
+	var resolved sync.Map
+
+	lookUp := cc.LookupFunc
+	cc.LookupFunc = func(ctx context.Context, host string) ([]string, error) {
+		ips, err := lookUp(ctx, host)
+		for _, ip := range ips {
+			resolved.Store(resolution{host, net.ParseIP(ip).String()}, true)
+		}
+		return ips, err
+	}
+
+	return func(conn net.Conn) *pgconn.FallbackConfig {
+		addr, ok := conn.RemoteAddr().(*net.TCPAddr)
+		if !ok {
+			return nil
+		}
+		for _, h := range hosts {
+			if _, found := resolved.Load(resolution{h.Host, addr.IP.String()}); found && int(h.Port) == addr.Port {
+				return h
+			}
+		}
+		return nil
 	}
 }
 

@@ -19,8 +19,8 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// withoutIntents binds a type to a store that reads instead of storing an intent. A handler then performs the
-// store operations of release 5, which looked for skipped commands before its first command.
+// withoutIntents binds a type to a store that reads instead of storing an intent. It is the baseline for the
+// cost of intents: a handler then needs one read before its first command, instead of a write.
 type withoutIntents struct{ persistence.Bindable }
 
 func (w withoutIntents) BindStore(store journal.Journal, o persistence.BindOptions) sharding.Entity {

@@ -93,7 +93,7 @@ func TestPartitionIsSimulatedOnLiveView(t *testing.T) {
 	}
 }
 
-// While a node of release 3 is a member, the others do not do what their own settings say.
+// The simulation uses the cluster's effective setting. It uses the node's own setting only if the store is unavailable.
 func TestSimulationUsesClusterAllowLossy(t *testing.T) {
 	allows, failure := false, error(nil)
 	base, _ := management(t, func(c *httpapi.Config) {

@@ -130,7 +130,7 @@ func TestTransactRetryAfterUpdate(t *testing.T) {
 	})
 }
 
-// withoutTransactions is a type as release 4 hosts it.
+// withoutTransactions is a type that lacks the methods with which entities take part in transactions.
 type withoutTransactions struct{ persistence.Bindable }
 
 type defined struct{ d *sharding.Definition }
@@ -144,7 +144,8 @@ func (w withoutTransactions) BindStore(store journal.Journal, o persistence.Bind
 	return defined{&d}
 }
 
-func TestTransactWithOlderNode(t *testing.T) {
+// A transaction changes nothing if one of its entities cannot take part.
+func TestTransactWithUnableParticipant(t *testing.T) {
 	slowtest.Skip(t)
 	b := newBooks()
 	runOnce(t, b.all, func(c *holdfasttest.Cluster) {

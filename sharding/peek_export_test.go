@@ -1,4 +1,4 @@
 package sharding
 
-// WithoutPeek makes a node behave like release 4, which has no PeekEntity.
+// WithoutPeek removes the method that serves PeekEntity from a node.
 func WithoutPeek(r *Regions) { delete(r.ownMethods, peekName) }

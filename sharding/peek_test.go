@@ -8,7 +8,7 @@ import (
 )
 
 // Unlike other calls, a peek does not wait for an owner that knows its method.
-func TestPeekOnOlderOwner(t *testing.T) {
+func TestPeekOnOwnerWithoutMethod(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		typ, _ := logType()
 		_, owner, caller, put, _ := twoReleases(t, typ, nil)

@@ -14,7 +14,8 @@ import (
 )
 
 // BenchmarkShortSteps runs workflows of five empty steps on one node. The store is in memory, so that it
-// does not hide the cost of a step. The benchmark uses only the API of release 5.
+// does not hide the cost of a step. The benchmark must also compile with any earlier release to which
+// it is compared.
 func BenchmarkShortSteps(b *testing.B) {
 	short := workflow.New("short", func(ctx context.Context, w *workflow.Run, steps int) (n int, err error) {
 		for n < steps && err == nil {

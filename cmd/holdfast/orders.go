@@ -212,7 +212,7 @@ func (c *drainCmd) drainAndWait(e *environment) error {
 }
 
 // countSteps returns how many steps a node runs although their shards have moved. It returns 0 if that is
-// unknown, as it is for older releases.
+// unknown.
 func (c *drainCmd) countSteps(e *environment, id string) int {
 	var r httpapi.ProblemReport
 	if raw, err := c.API.call(e, "/cluster/problems", nil); err != nil || json.Unmarshal(raw, &r) != nil {

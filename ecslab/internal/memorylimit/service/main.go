@@ -1,5 +1,5 @@
-// Command service has large entities, and workflows that depend on a provider. It uses default settings
-// and only the API of release 6.
+// Command service has large entities, and workflows that depend on a provider. It uses default settings.
+// It must also compile with any earlier release to which its memory use is compared.
 package main
 
 import (

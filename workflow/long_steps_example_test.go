@@ -156,6 +156,7 @@ func TestLongStepsGuide(t *testing.T) {
 // The guide shows only code that is in this file.
 func TestLongStepsGuideIsCurrent(t *testing.T) {
 	page := string(must[[]byte](t)(os.ReadFile("../docs/how-to/run-long-steps.md")))
+	page += string(must[[]byte](t)(os.ReadFile("../examples/agents/README.md")))
 	source := string(must[[]byte](t)(os.ReadFile("long_steps_example_test.go")))
 	blocks := strings.Split(page, "```go\n")[1:]
 	if len(blocks) == 0 {

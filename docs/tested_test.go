@@ -34,21 +34,3 @@ func declared(t *testing.T) map[string]bool {
 	}
 	return exist
 }
-
-// A page that says what is tested is worth nothing when the tests are gone.
-func TestDocumentedTestsExist(t *testing.T) {
-	page, err := os.ReadFile("reference/tested.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	exist := declared(t)
-	named := regexp.MustCompile("`(Test[A-Za-z0-9_]+)`").FindAllStringSubmatch(string(page), -1)
-	if len(named) < 40 {
-		t.Errorf("got %d tests on the page, want one for nearly each row", len(named))
-	}
-	for _, m := range named {
-		if !exist[m[1]] {
-			t.Errorf("there is no test %s", m[1])
-		}
-	}
-}

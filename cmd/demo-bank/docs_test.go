@@ -13,7 +13,7 @@ import (
 var update = flag.Bool("update", false, "write the tables of the manual")
 
 func TestReferenceListsEveryFlag(t *testing.T) {
-	pagetest.Keep(t, "../..", "reference/command-line.md", "bank", flagtest.Table(flagtest.Flags(t, &serveFlags{})), *update)
+	pagetest.Keep(t, "../..", "../cmd/demo-bank/README.md", "bank", flagtest.Table(flagtest.Flags(t, &serveFlags{})), *update)
 }
 
 func TestProjectVariablesAreAccepted(t *testing.T) {

@@ -17,9 +17,10 @@ for line in (docs / "README.md").read_text(encoding="utf-8").splitlines():
             unlisted.remove(page)
             pages.append(page)
 
-# The decision records have their own index, and belong to the last group.
+# The decision records have their own index, and form a submenu of the last group.
 if missing := sorted(page for page in unlisted if not page.startswith("adr/")):
     sys.exit(f"docs/README.md must link to {', '.join(missing)}")
-pages.extend(sorted(unlisted))
+pages.remove("adr/README.md")
+pages.append({"Decision records": ["adr/README.md", *sorted(unlisted)]})
 
-print(", ".join(f"{{{json.dumps(title)} = {json.dumps(group)}}}" for title, group in groups.items()))
+print(json.dumps([{title: group} for title, group in groups.items()], separators=(", ", " = "))[1:-1])

@@ -173,7 +173,7 @@ func (r *run) findPartialWrites() (n int, lines []int) {
 	return n, slices.Compact(lines)
 }
 
-// formatLines returns a text such as "line 8, line 14".
+// formatLines returns a string such as "line 8, line 14".
 func formatLines(lines []int) string {
 	texts := make([]string, len(lines))
 	for i, line := range lines {

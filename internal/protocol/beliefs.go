@@ -59,8 +59,7 @@ func (s idSet) without(id member.NodeID) idSet {
 // have confirmed the refusal.
 func (d *FailureDetector) IsDead(id member.NodeID) bool { return d.dead.has(id) || d.refusing.has(id) }
 
-// Proved returns the nodes that are proved dead, in order. Only these are reported to other nodes, because
-// nodes before release 5 accept such a list as proof.
+// Proved returns the nodes that are proved dead, in order. Only these are reported to other nodes.
 // The caller must not modify the slice.
 func (d *FailureDetector) Proved() []member.NodeID { return d.dead }
 

@@ -11,7 +11,7 @@ import (
 //
 //	journal: result, void        series: result, null, result, null, ...
 //
-// This file reads such a series. New results always go into the journal, where release 8 looks first.
+// This file reads such a series. New results always go into the journal.
 
 // seriesID returns the ID of the nth record in the series of a Record, starting at 1.
 func (v *Invocation) seriesID(record string, n int) string {

@@ -7,8 +7,8 @@ const VoidMethod = "holdfast.void"
 
 // IsLive reports whether a call with ctx and n bypasses the invocation, and therefore runs in every run.
 //
-// Policy.Live does not affect the ordinary commands of handlers, Jobs and routes, because release 5 already
-// deduplicated them.
+// Policy.Live does not affect the commands that a handler or route sends with its own context, or that a Job sends
+// through its router. They always take effect once.
 func (v *Invocation) IsLive(ctx context.Context, n Naming, query bool) bool {
 	if n.Live || (query && n.Record != "") {
 		return true

@@ -23,7 +23,8 @@ func ParseLive(value string) (bool, error) {
 
 // Policy holds the settings that all invocations of a node share.
 type Policy struct {
-	// Live makes those calls live that release 5 sent in every run; see [Invocation.IsLive].
+	// Live sends more calls in every run: all queries, the calls of Steps and reminders, the commands with an unrelated
+	// context, and the commands that a Job sends through the node. See [Invocation.IsLive].
 	Live bool
 	// Strict is set in tests that force a retry of every function. It is called for each ambiguous call.
 	Strict func(problem error)

@@ -22,8 +22,14 @@ type Change struct {
 	Gained []string `json:"gained"`
 }
 
-// ChangeOf returns the change that accounts for a stored value that has unknown members and lacks others. paths are
-// the value's known fields. If it lacks none, Gained has a placeholder, because ParseChanges requires both sides.
+// ChangeOf returns the change that would explain why a stored value does not match its Go type. paths lists all fields
+// of the type. unknown lists the fields that only the stored JSON has, and lacking lists the fields that only the type has.
+// For example, the unknown field "items.sku-7.memo" and the lacking field "items.sku-7.note" result in
+//
+//	Change{Lost: []string{"items.*.memo"}, Gained: []string{"items.*.note"}}
+//
+// if items is a map, because [WithoutKeys] replaces the keys of maps. If lacking is empty, Gained has the placeholder "-",
+// because [ParseChanges] requires both sides.
 func ChangeOf(entityType, value string, paths, unknown, lacking []string) Change {
 	if len(lacking) == 0 {
 		return Change{entityType, value, WithoutKeys(paths, unknown), []string{"-"}}

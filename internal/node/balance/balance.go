@@ -3,7 +3,7 @@
 //
 // A node that is near its limit subscribes to a pubsub topic. While the topic has a subscriber, all ready nodes
 // publish their load to it. A fleet that fits therefore causes no messages, however uneven it is. A node whose
-// load is unknown, for example because it runs an older release, counts as full.
+// load is unknown counts as full.
 package balance
 
 import (

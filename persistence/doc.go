@@ -122,9 +122,9 @@
 //     separately, and the same effects. The exception is an [Effect] that waits for earlier ones
 //     beyond the deadline of its ask or of a move.
 //  13. The result of a command function that takes a context is stored, even if its caller has timed
-//     out or the shard moves gracefully. A move waits 7 s for the function by default. If it cannot be
-//     stored, and the function may have had side effects, the error reports that the command may have
-//     run.
+//     out or the shard moves gracefully. A move waits only for a limited time, so plan for 4 s; see
+//     [Shard moves]. If the result cannot be stored, and the function may have had side effects, the
+//     error reports that the command may have run.
 //  14. Blocked reminders do not delay others.
 //  15. If [WriteVersion] stores an event in an older version, reading it back yields the same event in the
 //     current version. The same holds for a message that is encoded through [WriteMessage].
@@ -134,6 +134,7 @@
 //
 // [Ways to declare a method]: https://github.com/holdfast-go/holdfast/blob/main/docs/reference/entity-types.md#ways-to-declare-a-method
 // [Check a release]: https://github.com/holdfast-go/holdfast/blob/main/docs/how-to/evolve-events.md#check-a-release
+// [Shard moves]: https://github.com/holdfast-go/holdfast/blob/main/docs/reference/moves.md#time-limits
 package persistence
 
 // # Map for maintainers

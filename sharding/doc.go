@@ -53,14 +53,14 @@
 //	                                ├── another's ─lane─> slot ──> entity
 //	                                └── no owner, moving, refused ──> buffer
 //
-// A shard moves from node A to node B in these steps:
+// A shard moves from node A to node B in these steps, whose time limits are listed in [Shard moves]:
 //
-//	Moving{A→B}    A serves all calls until the shard is idle (3 s), and then notifies every node
+//	Moving{A→B}    A serves all calls until the shard is idle, and then notifies every node
 //	               every node buffers its calls and sends A a barrier behind the earlier ones
-//	               A waits for all barriers (3 s), and takes no more calls
-//	               A's entities finish their queued calls (5 s), or only their current call (2 s)
-//	               A cancels the remaining calls, at most 10 s into the move, and waits for them (2 s)
-//	               with HandoffTransfer A sends their state to B (0.5 s, and any unused time)
+//	               A waits for all barriers, and takes no more calls
+//	               A's entities finish their queued calls, or only their current call
+//	               A cancels the remaining calls, and waits for them
+//	               with HandoffTransfer A sends their state to B
 //	               A notifies the leader that the shard has stopped
 //	Unassigned     calls that A returned are back at their old place in the buffers
 //	Running{B}     every node sends its buffer to B, in order
@@ -134,6 +134,7 @@
 //     keeps the last 128. Unless it crashes, the node counts each loss by its reason.
 //
 // [Ways to declare a method]: https://github.com/holdfast-go/holdfast/blob/main/docs/reference/entity-types.md#ways-to-declare-a-method
+// [Shard moves]: https://github.com/holdfast-go/holdfast/blob/main/docs/reference/moves.md#time-limits
 package sharding
 
 // # Map for maintainers

@@ -35,7 +35,8 @@
 //	   Decision         Judgement              Decision
 //
 // [Decide] is the classic resolver, in which each side knows only its own view. Nodes
-// call neither Decide nor [Resolver], which are for systems without voters.
+// call neither Decide nor [Resolver], which are for systems without voters or a store. If the
+// majority crashes, Decide also stops the remaining members under keep-majority and static-quorum.
 //
 // Holdfast clusters use [Judge] instead. Some of their members are Raft voters, and only
 // one side can have a quorum of those voters, so that side can safely keep running. If no

@@ -69,5 +69,13 @@
 //  9. A [Transactor] stores all appends of an atomic write or none ("an atomic write stores all appends or
 //     none", "concurrent atomic writes are never partial").
 //
+// # Adding a store
+//
+// Implement [Journal], and test it with journaltest.Run. These interfaces are optional:
+//
+//   - [Transactor] is needed for transactions.
+//   - [Loader] is for a store that can read a snapshot and its events in one request.
+//   - [IDLister] is needed for the command "holdfast entity list".
+//
 // [Invariants]: https://github.com/holdfast-go/holdfast/blob/main/docs/invariants.md
 package journal

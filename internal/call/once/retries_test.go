@@ -143,6 +143,21 @@ func TestStaleReplyWarnsOnce(t *testing.T) {
 	})
 }
 
+// The warning has the same remedy as the failure of a strict test.
+func TestRemedyForStaleQuery(t *testing.T) {
+	inPlaces(t, []string{"handler", "reaction"}, func(t *testing.T, p place) {
+		b, warnings := newBank(), p.logs(`remedy="send the query inside sharding.Record`)
+		p.complete(t, b, func(ctx context.Context, x *run) error {
+			n, err := b.balance.Ask(ctx, x.r, "a", struct{}{})
+			return b.failing(1, errors.Join(err, b.pay(ctx, x, "a", n+1)))
+		}, func(c *holdfasttest.Cluster) {
+			if got := warnings.n.Load(); got != 1 {
+				c.Errorf("got %d warnings that suggest Record first, want 1", got)
+			}
+		})
+	})
+}
+
 func TestStrictForcesOneRetry(t *testing.T) {
 	inPlaces(t, everywhere, func(t *testing.T, p place) {
 		b := newBank()

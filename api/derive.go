@@ -61,6 +61,10 @@ type Options struct {
 // With returns a derived Mux that wraps its routes in a middleware, such as an
 // authorization check. Routes that you add to the derived Mux are served by m. If m has
 // middleware of its own, that middleware runs first.
+//
+// To check a role, call [CallerOf] in the middleware, and reject the request with
+// httpapi.WriteError. The middleware also receives requests without valid credentials, for
+// which CallerOf returns the zero Caller.
 func (m *Mux) With(wrap func(http.Handler) http.Handler) *Mux {
 	n := m.derive()
 	n.wrap = append(slices.Clip(m.wrap), wrap)
@@ -70,6 +74,12 @@ func (m *Mux) With(wrap func(http.Handler) http.Handler) *Mux {
 // WithOptions returns a derived Mux that applies o to its routes. Routes that you add to
 // the derived Mux are served by m. If a field of o is zero, m's value for that option
 // applies.
+//
+// Pass the zero Options to set a field such as [Mux.ID] for only some routes:
+//
+//	own := m.WithOptions(api.Options{})
+//	own.ID = ownID // does not affect the routes that are added to m
+//	api.Handle(own, "GET /profiles/{id}", readProfile)
 func (m *Mux) WithOptions(o Options) *Mux {
 	n, old := m.derive(), m.options
 	n.options = Options{

@@ -14,7 +14,8 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/projection"
 )
 
-// Env is passed to [Config.Setup]. It corresponds to app.Env in a real program.
+// Env is passed to [Config.Setup]. It corresponds to app.Env in a real program. To use the same entities in
+// both, list them in a function that receives the view from [Env.OpenView], and call it from each Setup.
 type Env struct {
 	// Config is a copy of the configuration for the current run. Setup may modify it, for example to add a
 	// projection to Entities or to set Handler. Changes to Runs, Seed and Setup have no effect.

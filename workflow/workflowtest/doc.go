@@ -17,4 +17,10 @@
 // If New is called inside a testing/synctest bubble, the kit uses that bubble's clock and may be used
 // from multiple goroutines. Otherwise the kit creates its own bubble. Its clock then advances only
 // during calls to the kit, and those calls run one at a time.
+//
+// # External services
+//
+// The kit does not simulate external services, so api.Post sends real requests through
+// [net/http.DefaultTransport]. Replace that transport or your service's client for the duration of the
+// test, or use holdfasttest.Cluster.Serve instead of this package.
 package workflowtest

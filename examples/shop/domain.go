@@ -142,7 +142,11 @@ func (o Order) read(struct{}) (Order, error) {
 
 // checkOut places an order for the caller's cart. If the order exists, it returns that instead.
 func checkOut(ctx context.Context, r sharding.Router, id string, _ struct{}) (Order, error) {
-	failure := buy(ctx, r, id)
+	return placedOrder(ctx, r, id, buy(ctx, r, id))
+}
+
+// placedOrder reads the order after an attempt to place it. It returns failure if the order does not exist.
+func placedOrder(ctx context.Context, r sharding.Router, id string, failure error) (Order, error) {
 	order, err := readOrder.Ask(ctx, r, id, struct{}{})
 	if failure != nil && errors.Is(err, errNoOrder) {
 		return order, failure
@@ -150,27 +154,54 @@ func checkOut(ctx context.Context, r sharding.Router, id string, _ struct{}) (Or
 	return order, err
 }
 
-// buy takes all items, empties the cart and places the order in one transaction.
+// A basket is a cart with the current price of each item.
+type basket struct {
+	Cart   Cart
+	Prices map[string]int
+}
+
+// buy takes all items, empties the cart and places the order in one transaction. Its steps reject it if the
+// cart or a price has changed since it was read.
 func buy(ctx context.Context, r sharding.Router, id string) error {
-	caller := api.CallerOf(ctx)
-	cartID := caller.Scope(ownID(caller, ""))
-	cart, err := readCart.Ask(ctx, r, cartID, struct{}{})
+	// The transaction changes what is read here, so a retry must get the earlier result.
+	b, err := sharding.Record(ctx, "basket", func(ctx context.Context) (basket, error) { return readBasket(ctx, r) })
 	if err != nil {
 		return err
 	}
+	return persistence.Transact(ctx, r, b.steps(api.CallerOf(ctx), id)...)
+}
+
+func cartOf(c api.Caller) string { return c.Scope(ownID(c, "")) }
+
+// readBasket reads the caller's cart and its prices. It rejects an empty cart.
+func readBasket(ctx context.Context, r sharding.Router) (basket, error) {
+	caller := api.CallerOf(ctx)
+	cart, err := readCart.Ask(ctx, r, cartOf(caller), struct{}{})
+	if err != nil {
+		return basket{}, err
+	}
 	if len(cart.Items) == 0 {
-		return errEmptyCart
+		return basket{}, errEmptyCart
 	}
 
-	order := Order{Tenant: caller.Tenant, Customer: caller.User, Items: cart.Items}
-	steps := []sharding.Step{emptyCart.On(cartID, cart, nil)}
-	for _, sku := range slices.Sorted(maps.Keys(cart.Items)) {
+	b := basket{cart, map[string]int{}}
+	for sku := range cart.Items {
 		stock, err := readStock.Ask(ctx, r, caller.Scope(sku), struct{}{})
 		if err != nil {
-			return err
+			return basket{}, err
 		}
-		order.Total += stock.Price * cart.Items[sku]
-		steps = append(steps, take.On(caller.Scope(sku), Share{id, cart.Items[sku], stock.Price}, nil))
+		b.Prices[sku] = stock.Price
 	}
-	return persistence.Transact(ctx, r, append(steps, place.On(id, order, nil))...)
+	return b, nil
+}
+
+// steps returns the transaction that turns the basket into the order with the given ID.
+func (b basket) steps(caller api.Caller, id string) []sharding.Step {
+	order := Order{Tenant: caller.Tenant, Customer: caller.User, Items: b.Cart.Items}
+	steps := []sharding.Step{emptyCart.On(cartOf(caller), b.Cart, nil)}
+	for _, sku := range slices.Sorted(maps.Keys(order.Items)) {
+		order.Total += b.Prices[sku] * order.Items[sku]
+		steps = append(steps, take.On(caller.Scope(sku), Share{id, order.Items[sku], b.Prices[sku]}, nil))
+	}
+	return append(steps, place.On(id, order, nil))
 }

@@ -20,7 +20,7 @@ import (
 // Each delivery adds its items once, and each order takes its items once.
 func TestCheckoutKeepsTotal(t *testing.T) {
 	const customers = 20
-	cfg := holdfasttest.Config{Runs: 2, Entities: []sharding.Entity{stocks, carts, orders}, Handler: checkoutRoute}
+	cfg := holdfasttest.Config{Runs: 2, StrictRetries: true, Entities: []sharding.Entity{stocks, carts, orders}, Handler: checkoutRoute}
 	holdfasttest.Run(t, cfg, func(c *holdfasttest.Cluster) {
 		for i := range customers {
 			for _, sku := range []string{"mug", "cup"} {
@@ -37,7 +37,11 @@ func TestCheckoutKeepsTotal(t *testing.T) {
 				}
 			}
 
-			resp, err := c.Client().Do(faulttest.Must(http.NewRequestWithContext(ctx, http.MethodPut, "http://localhost/orders/"+id, nil)))
+			req := faulttest.Must(http.NewRequestWithContext(ctx, http.MethodPut, "http://localhost/orders/"+id, nil))
+			if len(id) == 1 { // the checkout must also be safe without a key
+				req.Header.Set("Idempotency-Key", id)
+			}
+			resp, err := c.Client().Do(req)
 			if err != nil {
 				return err
 			}

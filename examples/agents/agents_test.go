@@ -132,14 +132,34 @@ func counted(d time.Duration) string {
 	return text.String()
 }
 
-// The other tests count the provider's requests, so only this one retries every function.
+// The other tests count the provider's requests, so only this test and the next retry every function.
 func TestTurnWithStrictRetries(t *testing.T) {
 	simulateWith(t, holdfasttest.Config{Nodes: 1, StrictRetries: true}, func(s service) {
-		s.say("a", "1s")
+		s.say("a", "1s", "Idempotency-Key", "1")
 		if got, want := s.until("a", finished).Messages, counted(time.Second); len(got) != 2 || got[1].Text != want {
 			s.Errorf("got the messages %+v, want the question and %q", got, want)
 		}
 		s.wantTotals(2, trialCredits-price)
+	})
+}
+
+// A user buys credits, approves a tool call, and is erased.
+func TestAccountWithStrictRetries(t *testing.T) {
+	simulateWith(t, holdfasttest.Config{Nodes: 1, StrictRetries: true}, func(s service) {
+		const key = "Idempotency-Key"
+		s.do("admin@acme", "POST /account/plan", `{"credits":10,"limit":3}`, http.StatusOK, key, "plan")
+		s.say("a", "remember that I like tea", key, "message")
+		s.until("a", pending)
+		s.do("anna@acme", "POST /sessions/a/approval", `{"approved":true}`, http.StatusNoContent, key, "approval")
+		if got := s.until("a", finished).Messages; !strings.HasSuffix(got[len(got)-1].Text, "Notes about you: 1.") {
+			s.Errorf("got %+v, want one note", got)
+		}
+		s.wantTotals(4, trialCredits+10-price)
+
+		s.do("anna@acme", "DELETE /me", "", http.StatusNoContent, key, "erasure")
+		if n, err := erasures.Wait(s.Context(), s, "acme/anna"); err != nil || n != 1 {
+			s.Errorf("got %d erased sessions, %v, want 1", n, err)
+		}
 	})
 }
 

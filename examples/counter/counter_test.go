@@ -14,7 +14,7 @@ import (
 )
 
 func TestCalls(t *testing.T) {
-	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Entities: config().Entities, Handler: routes}, func(c *holdfasttest.Cluster) {
+	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, StrictRetries: true, Entities: config().Entities, Handler: routes}, func(c *holdfasttest.Cluster) {
 		ctx, node := c.Context(), c.Node(0)
 		if err := add.Tell(ctx, node, "visits", 1); err != nil {
 			c.Fatal(err)
@@ -29,6 +29,7 @@ func TestCalls(t *testing.T) {
 			c.Fatal(err)
 		}
 		req.Header.Set("Content-Type", "application/json")
+		req.Header.Set("Idempotency-Key", "1")
 		resp, err := c.Client().Do(req)
 		if err != nil {
 			c.Fatal(err)

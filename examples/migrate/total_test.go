@@ -17,7 +17,7 @@ import (
 // Each wallet receives one deposit in the table, and one after its move. The first is repeated before and after the move.
 func TestMoveKeepsTotal(t *testing.T) {
 	const rows = 20
-	cfg := holdfasttest.Config{Runs: 2, Entities: []sharding.Entity{wallets}}
+	cfg := holdfasttest.Config{Runs: 2, StrictRetries: true, Entities: []sharding.Entity{wallets}}
 	holdfasttest.Run(t, cfg, func(c *holdfasttest.Cluster) {
 		s := Service{faulttest.Must(openTable(c.Context(), filepath.Join(c.TempDir(), "legacy.db"), rows)), c}
 		defer func() { _ = s.DB.Close() }()

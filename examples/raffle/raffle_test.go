@@ -23,7 +23,7 @@ func playOnHoldfast(t *testing.T, members, client *grain.Grains, run script) (re
 			c.Entities = client.Entities()
 		}
 	}
-	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Entities: members.Entities(), Configure: configure}, func(c *holdfasttest.Cluster) {
+	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, StrictRetries: true, Entities: members.Entities(), Configure: configure}, func(c *holdfasttest.Cluster) {
 		ctx, cancel := context.WithTimeout(c.Context(), 2*time.Minute)
 		defer cancel()
 

@@ -30,7 +30,7 @@ func TestDurablePlayerAfterStop(t *testing.T) {
 	defer pb.PlayerFactory(func() pb.Player { return &player{} }) // the generated factory is global
 	grains := grain.New(cluster.WithKinds(pb.NewPlayerKind(func() pb.Player { return durablePlayer{} }, 0)))
 
-	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 1, Entities: append(grains.Entities(), scores)}, func(c *holdfasttest.Cluster) {
+	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, StrictRetries: true, Nodes: 1, Entities: append(grains.Entities(), scores)}, func(c *holdfasttest.Cluster) {
 		front := grains.Cluster(c.Node(0))
 		for _, want := range []int64{5, 10} {
 			if got, err := pb.GetPlayerGrainClient(front, "ada").Add(&pb.Points{Amount: 5}); got.GetAmount() != want {

@@ -214,6 +214,8 @@ func TestPurchaseOverHTTP(t *testing.T) {
 			r, _ := http.NewRequestWithContext(c.Context(), method, "http://seats"+path, strings.NewReader(step.body))
 			if sum, _ := signer.Sign(fmt.Sprint(i), time.Now(), []byte(step.body)); step.signed {
 				r.Header = http.Header{"Webhook-Id": {fmt.Sprint(i)}, "Webhook-Timestamp": {fmt.Sprint(time.Now().Unix())}, "Webhook-Signature": {sum}}
+			} else if method != http.MethodGet {
+				r.Header.Set("Idempotency-Key", fmt.Sprint(i))
 			}
 			resp, err := c.Client().Do(r)
 			if err != nil {

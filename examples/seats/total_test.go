@@ -17,7 +17,7 @@ func TestPurchaseKeepsTotal(t *testing.T) {
 	b := &bank{fails: 2}
 	useBank(t, b)
 
-	cfg := holdfasttest.Config{Runs: 2, Entities: []sharding.Entity{shows, customers, purchases}}
+	cfg := holdfasttest.Config{Runs: 2, StrictRetries: true, Entities: []sharding.Entity{shows, customers, purchases}}
 	holdfasttest.Run(t, cfg, func(c *holdfasttest.Cluster) {
 		b.reset()
 		faulttest.Must(openShow.Ask(c.Context(), c, "s", Concert{"Hamlet", 100, seats}))

@@ -18,7 +18,7 @@ import (
 )
 
 func TestWalletKeepsTotal(t *testing.T) {
-	cfg := holdfasttest.Config{Runs: 2, Entities: []sharding.Entity{wallets}}
+	cfg := holdfasttest.Config{Runs: 2, StrictRetries: true, Entities: []sharding.Entity{wallets}}
 	holdfasttest.Run(t, cfg, func(c *holdfasttest.Cluster) {
 		faulttest.Send(c, 20, func(ctx context.Context, id string) error {
 			s := &service{node: cmp.Or(c.Node(0), c.Node(1), c.Node(2)), log: slog.New(slog.DiscardHandler)}

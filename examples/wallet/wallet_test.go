@@ -32,7 +32,7 @@ func runCluster(t *testing.T, f func(c *holdfasttest.Cluster, conn *grpc.ClientC
 		return http.NotFoundHandler()
 	}
 
-	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Entities: []sharding.Entity{wallets}, Handler: startServer}, func(c *holdfasttest.Cluster) {
+	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, StrictRetries: true, Entities: []sharding.Entity{wallets}, Handler: startServer}, func(c *holdfasttest.Cluster) {
 		found, _ := listeners.Load(c.Node(0))
 		l, _ := found.(*bufconn.Listener)
 		conn, err := grpc.NewClient("passthrough:wallet", grpc.WithTransportCredentials(insecure.NewCredentials()),

@@ -70,7 +70,7 @@ func TestMoneyIsConservedUnderFaults(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	holdfasttest.Run(t, holdfasttest.Config{Runs: slowtest.Size(1, 2), Entities: append(r.Entities(), accounts.Type)}, func(c *holdfasttest.Cluster) {
+	holdfasttest.Run(t, holdfasttest.Config{Runs: slowtest.Size(1, 2), StrictRetries: true, Entities: append(r.Entities(), accounts.Type)}, func(c *holdfasttest.Cluster) {
 		ledger.Router = c
 		for i := range people {
 			if _, err := ledger.Deposit(c.Context(), "tenant-a", who(i), "first", 1000); err != nil {

@@ -75,7 +75,7 @@ func transfer(ctx context.Context, r sharding.Router, _ string, t Transfer) (lef
 }
 
 type Payout struct {
-	Account string `json:"account"`
+	Account string `json:"account" caller:"user"`
 	Amount  int64  `json:"amount"`
 }
 
@@ -118,7 +118,7 @@ func send(ctx context.Context, idempotencyKey string, p Payout) (string, error) 
 
 func TestPayoutKeepsTotal(t *testing.T) {
 	for _, amount := range []int64{10, 60} {
-		cfg := holdfasttest.Config{Runs: 1, Entities: []sharding.Entity{accounts, payouts}}
+		cfg := holdfasttest.Config{Runs: 1, StrictRetries: true, Entities: []sharding.Entity{accounts, payouts}}
 		holdfasttest.Run(t, cfg, func(c *holdfasttest.Cluster) {
 			sent.Clear()
 			faulttest.Must(move.Ask(c.Context(), c, "alice", Move{10_000}))
@@ -139,7 +139,7 @@ func TestPayoutKeepsTotal(t *testing.T) {
 }
 
 func TestTransferKeepsTotal(t *testing.T) {
-	cfg := holdfasttest.Config{Runs: 1, Entities: []sharding.Entity{accounts}}
+	cfg := holdfasttest.Config{Runs: 1, StrictRetries: true, Entities: []sharding.Entity{accounts}}
 	holdfasttest.Run(t, cfg, func(c *holdfasttest.Cluster) {
 		faulttest.Must(move.Ask(c.Context(), c, "alice", Move{155}))
 		succeeded := faulttest.Send(c, 20, func(ctx context.Context, id string) error {

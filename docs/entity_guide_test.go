@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -20,7 +21,8 @@ import (
 	"github.com/holdfast-go/holdfast/workflow/workflowtest"
 )
 
-// This file has the orders and accounts that how-to/write-an-entity.md and how-to/separate-tenants.md quote.
+// This file has the orders and accounts that write-an-entity.md, run-a-transaction.md, separate-tenants.md and
+// test-a-service.md quote.
 
 type Order struct {
 	Price          int
@@ -73,6 +75,7 @@ var (
 		}
 		return []Event{Canceled{}}, nil
 	}, func(o Order) bool { return o.Canceled })
+	orderPrice = persistence.Query(orders, "price", func(o Order, _ struct{}) (int, error) { return o.Price, nil })
 
 	prices = persistence.NewState[int]("price")
 	quote  = persistence.Query(prices, "quote", func(int, struct{}) (int, error) { return listPrice, nil })
@@ -95,6 +98,13 @@ func newBudgets() *persistence.Type[int, int] {
 	return accounts
 }
 
+var placeAtPrice = persistence.HandlePure(orders, "place-at-price", func(r persistence.Result[Order], price int) ([]Event, error) {
+	if !r.State.PayBy.IsZero() {
+		return nil, ErrPlaced
+	}
+	return []Event{Placed{Price: price, PayBy: r.Now.Add(24 * time.Hour)}}, nil
+}, func(persistence.Result[Order]) struct{} { return struct{}{} })
+
 var place = persistence.HandleResult(orders, "place", func(ctx context.Context, r persistence.Result[Order], item string) ([]Event, error) {
 	if !r.State.PayBy.IsZero() {
 		return nil, ErrPlaced
@@ -110,6 +120,41 @@ func payOrder(ctx context.Context, r sharding.Router, order string, p Pay) (left
 	err = persistence.Transact(ctx, r,
 		markPaid.On(order, p.Amount, nil), // rejects a closed order or a wrong amount
 		withdraw.On(p.Account, Withdraw{p.Amount}, &left))
+	return left, err
+}
+
+func payInFull(ctx context.Context, r sharding.Router, order, account string) (left int, err error) {
+	price, err := sharding.Record(ctx, "price", func(ctx context.Context) (int, error) {
+		return orderPrice.Ask(ctx, r, order, struct{}{})
+	})
+	if err != nil {
+		return 0, err
+	}
+	return payOrder(ctx, r, order, Pay{account, price})
+}
+
+func payAll(ctx context.Context, r sharding.Router, account string, ids []string) (left int, err error) {
+	amounts, err := sharding.Record(ctx, "prices", func(ctx context.Context) (amounts []int, err error) {
+		for _, id := range ids {
+			price, err := orderPrice.Ask(ctx, r, id, struct{}{})
+			if err != nil {
+				return nil, err
+			}
+			amounts = append(amounts, price)
+		}
+		return amounts, nil
+	})
+	if err != nil {
+		return 0, err
+	}
+
+	var steps []sharding.Step
+	total := 0
+	for i, id := range ids {
+		steps = append(steps, markPaid.On(id, amounts[i], nil)) // rejects another price
+		total += amounts[i]
+	}
+	err = persistence.Transact(ctx, r, append(steps, withdraw.On(account, Withdraw{total}, &left))...)
 	return left, err
 }
 
@@ -165,10 +210,68 @@ func TestEntityGuideReminder(t *testing.T) {
 	kit.Then("draft")
 }
 
+func TestReminderInTestGuide(t *testing.T) {
+	kit := persistencetest.New(t, orders)
+	placed := Placed{PayBy: kit.Now().Add(24 * time.Hour)}
+	kit.Given("paid", placed, Paid{})
+	kit.Given("unpaid", placed)
+
+	kit.Advance(25 * time.Hour)
+	kit.Then("unpaid", Canceled{})
+	kit.Then("paid") // no new events
+}
+
+// Each way to pay charges once, and the reminder cancels only the unpaid order.
+func TestOrdersWithStrictRetries(t *testing.T) {
+	cfg := strictConfig(orders, prices, budgets)
+	cfg.Handler = func(n *holdfast.Node) http.Handler {
+		m := api.New(n)
+		api.Handle(m, "POST /orders/{id}", place)
+		api.Handle(m, "PUT /orders/{id}", placeAtPrice)
+		api.HandleFunc(m, "POST /orders/{id}/payment", payOrder)
+		api.HandleFunc(m, "POST /orders/{id}/full-payment", payInFull)
+		api.HandleFunc(m, "POST /accounts/{id}/payments", payAll)
+		return m
+	}
+
+	holdfasttest.Run(t, cfg, func(c *holdfasttest.Cluster) {
+		for i, step := range []struct{ route, body, want string }{
+			{"POST /orders/1", `"tea"`, "200 10"},
+			{"POST /orders/1/payment", `{"Account":"anna","Amount":10}`, "200 990"},
+			{"PUT /orders/2", "20", "204"},
+			{"POST /orders/2/full-payment", `"anna"`, "200 970"},
+			{"PUT /orders/3", "30", "204"},
+			{"PUT /orders/4", "40", "204"},
+			{"POST /accounts/anna/payments", `["3","4"]`, "200 900"},
+			{"PUT /orders/5", "50", "204"},
+			{"POST /accounts/anna/payments", `["4","5"]`, "409"},
+		} {
+			for range 2 {
+				if got := sendWithKey(c, strconv.Itoa(i), step.route, step.body); !strings.HasPrefix(got, step.want) {
+					c.Errorf("%s: got %s, want %s", step.route, got, step.want)
+				}
+			}
+		}
+
+		// The guide's deadline of a day would take long to simulate.
+		faulttest.Must(placeDue.Ask(c.Context(), c, "unpaid", time.Now().Add(time.Second)))
+		time.Sleep(5 * time.Second)
+		for id, want := range map[string]bool{"unpaid": true, "1": false} {
+			if got := faulttest.Must(orders.Load(c.Context(), c.Journal(), id)).State; got.Canceled != want {
+				c.Errorf("order %s: got %+v, want Canceled=%t", id, got, want)
+			}
+		}
+	})
+}
+
+var placeDue = persistence.Handle(orders, "place-due",
+	func(_ Order, due time.Time) ([]Event, error) { return []Event{Placed{PayBy: due}}, nil },
+	func(Order) struct{} { return struct{}{} })
+
 // Exactly the paid orders are charged, although clients cancel an order if its payment fails or is slow.
 func TestOrderPaymentKeepsTotal(t *testing.T) {
 	cfg := holdfasttest.Config{
-		Runs: 1, Entities: []sharding.Entity{orders, prices, budgets},
+		Runs: 1, StrictRetries: true, Entities: []sharding.Entity{orders, prices, budgets},
 		Configure: func(_ int, c *holdfast.Config) { c.StrictTenants = true },
 		Handler: func(n *holdfast.Node) http.Handler {
 			m := api.New(n)
@@ -194,7 +297,9 @@ func TestOrderPaymentKeepsTotal(t *testing.T) {
 				paying, stop := context.WithTimeout(ctx, 5*time.Second)
 				defer stop()
 				body := strings.NewReader(fmt.Sprintf(`{"Account":%q,"Amount":%d}`, tt.account, price))
-				if resp, err := c.Client().Do(faulttest.Must(http.NewRequestWithContext(paying, http.MethodPost, "http://localhost/"+tt.route+"/"+id, body))); err == nil {
+				req := faulttest.Must(http.NewRequestWithContext(paying, http.MethodPost, "http://localhost/"+tt.route+"/"+id, body))
+				req.Header.Set("Idempotency-Key", "pay-"+id)
+				if resp, err := c.Client().Do(req); err == nil {
 					_ = resp.Body.Close()
 				}
 

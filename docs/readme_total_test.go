@@ -4,15 +4,21 @@ package docs
 
 import (
 	"context"
+	"errors"
+	"net/http"
+	"strings"
 	"testing"
+	"time"
 
+	"github.com/holdfast-go/holdfast"
+	"github.com/holdfast-go/holdfast/api"
 	"github.com/holdfast-go/holdfast/holdfasttest"
 	"github.com/holdfast-go/holdfast/internal/testkit/faulttest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// This file has the account of the README. Its names would collide with the tutorial's names in package docs_test.
+// This file has the account and the routes of the README. Its names would collide with the tutorial's names in package docs_test.
 
 type Account struct {
 	Balance int `json:"balance"`
@@ -32,12 +38,30 @@ var (
 	add      = persistence.Update(accounts, "add", Account.add, func(a Account) Account { return a })
 )
 
+func routes(n *holdfast.Node) http.Handler {
+	m := api.New(n)
+	api.Handle(m, "GET /accounts/{id}", read)
+	api.Handle(m, "POST /accounts/{id}/deposits", add)
+	return m
+}
+
 func TestReadmeAccountKeepsTotal(t *testing.T) {
-	cfg := holdfasttest.Config{Runs: 2, Entities: []sharding.Entity{accounts}}
+	cfg := holdfasttest.Config{Runs: 2, StrictRetries: true, Entities: []sharding.Entity{accounts}, Handler: routes}
 	holdfasttest.Run(t, cfg, func(c *holdfasttest.Cluster) {
 		faulttest.Send(c, 20, func(ctx context.Context, id string) error {
-			_, err := add.Ask(sharding.CommandID(ctx, id), c, "alice", 5)
-			return err
+			ctx, cancel := context.WithTimeout(ctx, time.Minute)
+			defer cancel()
+			req := faulttest.Must(http.NewRequestWithContext(ctx, http.MethodPost, "http://localhost/accounts/alice/deposits", strings.NewReader("5")))
+			req.Header.Set("Idempotency-Key", id)
+
+			resp, err := c.Client().Do(req)
+			if err != nil {
+				return err
+			}
+			if resp.StatusCode != http.StatusOK {
+				err = errors.New(resp.Status)
+			}
+			return errors.Join(err, resp.Body.Close())
 		})
 
 		if got := faulttest.Must(read.Ask(c.Context(), c, "alice", struct{}{})); got.Balance != 100 {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"maps"
+	"strconv"
 	"testing"
 	"time"
 
@@ -76,6 +77,10 @@ func TestEntityGuideState(t *testing.T) {
 	}
 }
 
+var setExpiry = persistence.Update(carts, "set-expiry",
+	func(c Cart, due time.Time) (Cart, error) { return Cart{c.Items, due}, nil },
+	func(Cart) struct{} { return struct{}{} })
+
 func TestEntityGuideViewOfState(t *testing.T) {
 	var db *sql.DB
 	setUp := func(ctx context.Context, env *holdfasttest.Env) error {
@@ -85,15 +90,24 @@ func TestEntityGuideViewOfState(t *testing.T) {
 		return err
 	}
 
-	holdfasttest.Run(t, holdfasttest.Config{Nodes: 1, Runs: 1, Setup: setUp}, func(c *holdfasttest.Cluster) {
-		for _, item := range []string{"tea", "mug", "tea"} {
-			want := faulttest.Must(addItem.Ask(c.Context(), c, "anna", item))
+	holdfasttest.Run(t, holdfasttest.Config{Nodes: 1, Runs: 1, StrictRetries: true, Setup: setUp}, func(c *holdfasttest.Cluster) {
+		for i, item := range []string{"tea", "mug", "tea"} {
+			want := faulttest.Must(addItem.Ask(sharding.CommandID(c.Context(), strconv.Itoa(i)), c, "anna", item))
 			time.Sleep(10 * time.Second)
 
 			var got int
 			if err := db.QueryRowContext(c.Context(), `SELECT items FROM carts WHERE id = 'anna'`).Scan(&got); got != want {
 				c.Errorf("got %d items, %v, want %d", got, err, want)
 			}
+		}
+
+		// The guide's hour would take long to simulate.
+		faulttest.Must(setExpiry.Ask(c.Context(), c, "anna", time.Now().Add(time.Second)))
+		time.Sleep(10 * time.Second)
+
+		var got int
+		if err := db.QueryRowContext(c.Context(), `SELECT items FROM carts WHERE id = 'anna'`).Scan(&got); got != 0 || err != nil {
+			c.Errorf("after the reminder: got %d items, %v, want 0", got, err)
 		}
 	})
 }

@@ -40,7 +40,7 @@ func addTo(c *holdfasttest.Cluster, id string, amount int) int {
 
 func TestTransactionGuideKeepsTotal(t *testing.T) {
 	withdraw, deposit := charge, credit
-	cfg := holdfasttest.Config{Runs: 2, Entities: []sharding.Entity{tallies}}
+	cfg := holdfasttest.Config{Runs: 2, StrictRetries: true, Entities: []sharding.Entity{tallies}}
 	holdfasttest.Run(t, cfg, func(c *holdfasttest.Cluster) {
 		node := c
 		addTo(c, "alice", 1550)
@@ -96,7 +96,7 @@ func TestReactionGuideKeepsTotal(t *testing.T) {
 			return err
 		})
 
-	cfg := holdfasttest.Config{Runs: 2, Entities: []sharding.Entity{orders, items, reserving}}
+	cfg := holdfasttest.Config{Runs: 2, StrictRetries: true, Entities: []sharding.Entity{orders, items, reserving}}
 	holdfasttest.Run(t, cfg, func(c *holdfasttest.Cluster) {
 		faulttest.Send(c, count, func(ctx context.Context, id string) error {
 			_, err := pay.Ask(sharding.CommandID(ctx, "pay"), c, id, "mug")
@@ -131,7 +131,7 @@ func runRecipe(t *testing.T, recipe func(context.Context, sharding.Router) error
 		})
 	})
 
-	holdfasttest.Run(t, holdfasttest.Config{Runs: 2, Entities: append(more, tallies, budgets, jobs)}, func(c *holdfasttest.Cluster) {
+	holdfasttest.Run(t, holdfasttest.Config{Runs: 2, StrictRetries: true, Entities: append(more, tallies, budgets, jobs)}, func(c *holdfasttest.Cluster) {
 		addTo(c, customer, funds)
 		ids := faulttest.CancelAtEachStep(c, jobs, func(ctx context.Context, id string) (string, error) { return id, jobs.Start(ctx, c, id, 0) })
 

@@ -61,6 +61,10 @@
 // shows whether its last transaction committed. If another process has claimed the slice in
 // the meantime, Run returns a *[SupersededError].
 //
+// A slice is reported as failing until it has advanced. That includes a handler that is still
+// running long after its context has expired. In PostgreSQL, a handler that ignores a failed
+// statement or violates a deferred constraint fails its event, as if it had returned the error.
+//
 // If the store cannot read a row of the journal, the row's slice stops, as it does when an
 // event fails. Such a row cannot be skipped and must be restored.
 //
@@ -117,7 +121,8 @@ package projection
 //   - Guarantee 2: TestEventsApplyOnceAcrossOwners,
 //     TestEventsApplyOnceDespiteKills
 //   - Guarantee 3: TestSQLiteViewKeepsContract: "an older claim and an older token are refused"
-//   - Guarantee 4: TestFailedEventStopsItsSliceOnly, TestFailedEventIsRetried
+//   - Guarantee 4: TestFailedEventStopsItsSliceOnly, TestFailedEventIsRetried, TestFailureLastsUntilSliceAdvances,
+//     TestViewStuckAtFailedCommit
 //   - Guarantee 5: TestNewVersionReplacesOldOneWhenBuilt, TestActiveVersionAfterRollback
 //   - Guarantee 6: TestViewAheadOfRestoredJournalMissesNothing, TestViewAfterJournalCopy,
 //     TestViewAfterRenumbering, TestUncertainPositionIsReported

@@ -33,7 +33,8 @@ func TestUpdateOfScaledService(t *testing.T) {
 	}
 }
 
-func TestUpdateKeepsShedLoad(t *testing.T) {
+// A service that was deployed without a parameter does not get its default.
+func TestUpdateKeepsBehavior(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "aws"), []byte(restoredAccount), 0o700); err != nil {
 		t.Fatal(err)
@@ -44,6 +45,11 @@ func TestUpdateKeepsShedLoad(t *testing.T) {
 		{"", "TableKey=arn:key", "deployed SecondTableKey=arn:key ShedLoad=false"},
 		{"", "ShedLoad=true", "deployed ShedLoad=true Table"},
 		{"ShedLoad true", "Image=bank:2", "deployed Image=bank:2 Table"},
+		{"ShedLoad true Size tiny", "Image=bank:2", "GoMaxProcs=auto helps.*deployed GoGc=none GoMaxProcs=none Image=bank:2 Table"},
+		{"ShedLoad true Size tiny", "TableKey=arn:key", "deployed GoGc=none GoMaxProcs=none SecondTableKey=arn:key\n"},
+		{"ShedLoad true Size tiny", "GoMaxProcs=auto", "deployed GoGc=none GoMaxProcs=auto Table"},
+		{"ShedLoad true Size tiny GoMaxProcs auto GoGc auto", "Image=bank:2", "deployed Image=bank:2 Table"},
+		{"ShedLoad true Size small", "Size=tiny", "deployed Size=tiny Table"},
 	} {
 		cmd := exec.CommandContext(t.Context(), "./up", "bank", c.args)
 		cmd.Env = append(os.Environ(), "PATH="+dir+":"+os.Getenv("PATH"), "STATE=Table bank DesiredCount 3", "SHED="+c.before)

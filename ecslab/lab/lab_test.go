@@ -5,6 +5,7 @@ package lab
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -27,6 +28,8 @@ import (
 	"github.com/holdfast-go/holdfast/internal/testkit/buildtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 )
+
+var size = flag.String("size", "small", "size of the tasks in the ECS template")
 
 func TestMain(m *testing.M) {
 	task.Main(func() int {
@@ -65,7 +68,7 @@ func setUp(t *testing.T) *Lab {
 	if err != nil {
 		t.Fatal(err)
 	}
-	stack, err := template.Load(raw, template.Input{Parameters: map[string]string{"Image": "bank:1", "Vpc": "vpc-1", "Subnets": "subnet-1,subnet-2,subnet-3"}})
+	stack, err := template.Load(raw, template.Input{Parameters: map[string]string{"Image": "bank:1", "Vpc": "vpc-1", "Subnets": "subnet-1,subnet-2,subnet-3", "Size": *size}})
 	if err != nil {
 		t.Fatal(err)
 	}

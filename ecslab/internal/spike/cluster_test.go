@@ -6,10 +6,13 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"maps"
 	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -18,6 +21,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/ecslab/database"
 	"github.com/holdfast-go/holdfast/ecslab/fleet"
+	"github.com/holdfast-go/holdfast/ecslab/template"
 	"github.com/holdfast-go/holdfast/ecslab/vpc"
 	"github.com/holdfast-go/holdfast/internal/wait"
 )
@@ -61,6 +65,37 @@ func buildReadmeProgram(t *testing.T) string {
 	return program + ".sh"
 }
 
+// readTaskSettings returns the limits of a task and the variables that affect a spike, as the ECS template sets them.
+func readTaskSettings(t *testing.T) (cpus float64, memory int64, env []string) {
+	t.Helper()
+	text, err := os.ReadFile("../../../deploy/ecs/service.yaml")
+	check(t, err)
+	stack, err := template.Load(text, template.Input{Parameters: map[string]string{
+		"Image": "bank", "Vpc": "vpc-1", "Subnets": "subnet-1", "Size": *size, "ShedLoad": strconv.FormatBool(*shed),
+	}})
+	check(t, err)
+
+	units, err := strconv.ParseFloat(stack.Task.CPU, 64)
+	check(t, err)
+	mib, err := strconv.ParseInt(stack.Task.Memory, 10, 64)
+	check(t, err)
+
+	override := map[string]string{}
+	for pair := range strings.FieldsSeq(*extraEnv) {
+		name, value, _ := strings.Cut(pair, "=")
+		override[name] = value
+	}
+	variables, err := stack.Environment(override)
+	check(t, err)
+
+	for _, name := range slices.Sorted(maps.Keys(variables)) {
+		if strings.HasPrefix(name, "GO") || name == "HOLDFAST_SHED_LOAD" {
+			env = append(env, name+"="+variables[name])
+		}
+	}
+	return units / 1024, mib << 20, env
+}
+
 func startCluster(t *testing.T) *cluster {
 	t.Helper()
 	logs, err := os.MkdirTemp("", "spike") //nolint:usetesting // the logs must outlive a failed test
@@ -80,9 +115,11 @@ func startCluster(t *testing.T) *cluster {
 	check(t, err)
 	t.Cleanup(func() { check(t, c.store.Stop()) })
 
+	cpus, memory, env := readTaskSettings(t)
+	t.Logf("each node has %v CPUs, %d MiB and the variables %v", cpus, memory>>20, env)
 	c.fleet = fleet.New(net, slog.New(slog.DiscardHandler), fleet.Config{
-		Bin: buildReadmeProgram(t), Logs: logs, Name: "spike", Profile: "default", Nodes: nodeCount, Quota: 0.25, Memory: 512 << 20,
-		Store: c.store.URL(), Env: []string{fmt.Sprint("HOLDFAST_SHED_LOAD=", *shed)},
+		Bin: buildReadmeProgram(t), Logs: logs, Name: "spike", Profile: "default", Nodes: nodeCount, Quota: cpus, Memory: memory,
+		Store: c.store.URL(), Env: env,
 	})
 	var checks sync.WaitGroup
 	t.Cleanup(func() {

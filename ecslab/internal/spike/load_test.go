@@ -38,8 +38,8 @@ type load struct {
 	unknown []int64 // the keys of deposits that may have run
 }
 
-// A result has the successful requests per second in one period, and the total number of timeouts.
-type result struct{ served, timeouts int }
+// A result has the successful requests per second in one period, and the total numbers of timeouts and rejections.
+type result struct{ served, timeouts, rejections int }
 
 // startLoad measures the capacity, and then sends the normal load for some time.
 func startLoad(c *cluster) *load {
@@ -88,9 +88,9 @@ func (l *load) run(perSecond int, d time.Duration) (results []result) {
 			}
 		}
 
-		r := result{served: int(l.served.Swap(0)) / seconds, timeouts: int(l.timeouts.Swap(0))}
+		r := result{served: int(l.served.Swap(0)) / seconds, timeouts: int(l.timeouts.Swap(0)), rejections: int(l.rejected.Swap(0))}
 		l.t.Logf("offered %4d/s, served %4d/s; %5d timeouts, %5d rejections, %5d other failures; %s",
-			perSecond, r.served, r.timeouts, l.rejected.Swap(0), l.failed.Swap(0), l.cluster.describeNodes())
+			perSecond, r.served, r.timeouts, r.rejections, l.failed.Swap(0), l.cluster.describeNodes())
 		results = append(results, r)
 	}
 	return results

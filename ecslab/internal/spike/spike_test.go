@@ -15,6 +15,9 @@ import (
 var (
 	rate = flag.Int("rate", 0, "normal load in requests per second; 0 selects a quarter of the capacity")
 	shed = flag.Bool("shed", true, "set HTTP.ShedLoad")
+	size = flag.String("size", "tiny", "size of the tasks in the ECS template")
+
+	extraEnv = flag.String("env", "", "Go's variables that override or remove those of the template, as in 'GOMAXPROCS=32 GOGC='")
 )
 
 func TestMain(m *testing.M) { task.Main(m.Run) }
@@ -60,15 +63,16 @@ func TestShutdownDuringSpike(t *testing.T) {
 	})
 	l.run(l.normal*13/2, 10*time.Second)
 
-	l.wantRecovery(time.Minute)
+	l.wantRecovery(45 * time.Second)
 	stopping.Wait()
 	l.wantExactBalances()
 	c.wantRunning(c.nodes[1:]...)
 }
 
-// wantRecovery sends the normal load until two periods in a row have no timeouts. They must start within the limit.
+// wantRecovery sends the normal load until two periods in a row have neither timeouts nor rejections. They must
+// start within the limit.
 func (l *load) wantRecovery(limit time.Duration) {
-	isBad := func(p result) bool { return p.timeouts > 0 || p.served < l.normal*9/10 }
+	isBad := func(p result) bool { return p.timeouts > 0 || p.rejections > 0 || p.served < l.normal*9/10 }
 	results := l.run(l.normal, period)
 	for elapsed := time.Duration(0); elapsed <= limit; elapsed += period {
 		results = append(results[len(results)-1:], l.run(l.normal, period)...)

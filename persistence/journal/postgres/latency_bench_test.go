@@ -1,0 +1,72 @@
+//go:build postgres
+
+package postgres_test
+
+import (
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/holdfast-go/holdfast/bench/turns"
+)
+
+// BenchmarkLatency measures a deposit at an ordinary rate, at which neither the nodes nor the server have a queue. It
+// compares durable states and api.Handle, as in the README's program, with the one-statement bank of BenchmarkBanks.
+// It then measures the processor time of an idle node. It has no target.
+func BenchmarkLatency(b *testing.B) {
+	const accounts, perSecond, rounds, turn, idle = 500, 100, 5, 4 * time.Second, 20 * time.Second
+	all := builds(b)
+	binary := all[len(all)-1].binary
+	_, url := newDatabase(b)
+	statement := connectBank(b, url, startBanks(b, binary, bankProcesses, func(int) []string { return []string{"-database", url} }))
+	banks := []*testBank{startHoldfast(b, binary, "-api", "-state").opened(accounts), statement.opened(accounts)}
+
+	latencies := make([][]time.Duration, len(banks))
+	for b.Loop() {
+		for range rounds {
+			for i, bank := range banks {
+				latencies[i] = append(latencies[i], bank.depositAtRate(accounts, perSecond, turn)...)
+			}
+		}
+	}
+	for i, name := range []string{"Holdfast", "one-statement"} {
+		sorted := slices.Sorted(slices.Values(latencies[i]))
+		b.ReportMetric(sorted[len(sorted)/2].Seconds()*1e3, "ms-median-"+name)
+		b.ReportMetric(sorted[len(sorted)*99/100].Seconds()*1e3, "ms-p99-"+name)
+	}
+
+	var pids []int
+	for process := range bankProcesses {
+		pids = append(pids, banks[0].number(process, "/pid"))
+	}
+	used := turns.Processor(0, pids...)
+	before := used()
+	time.Sleep(idle)
+	b.ReportMetric(100*(used()-before).Seconds()/idle.Seconds()/bankProcesses, "%-of-a-core-per-idle-node")
+	b.ReportMetric(0, "ns/op") // meaningless: an iteration is a whole comparison
+}
+
+// depositAtRate starts deposits at a fixed rate for the duration d, and returns their latencies. The clients take turns.
+func (k *testBank) depositAtRate(accounts, perSecond int, d time.Duration) []time.Duration {
+	every := time.Second / time.Duration(perSecond)
+	latencies := make([]time.Duration, d/every)
+	start := time.Now()
+
+	var clients sync.WaitGroup
+	for client := range k.clients {
+		clients.Go(func() {
+			for i := client; i < len(latencies); i += len(k.clients) {
+				time.Sleep(time.Until(start.Add(time.Duration(i) * every)))
+				sent := time.Now()
+				if err := k.deposit(client, rand.IntN(accounts)); err != nil {
+					k.tb.Error(err)
+				}
+				latencies[i] = time.Since(sent)
+			}
+		})
+	}
+	clients.Wait()
+	return latencies
+}

@@ -56,7 +56,7 @@ func (p *parser) parseTitle(l line) error {
 	title := trimComment(l.text)
 	comment := line{l.number, "# " + title}
 	switch {
-	case plainTitle.MatchString(title), p.isSharedDirective(title):
+	case plainTitle.MatchString(strings.TrimSpace(strings.TrimLeft(l.text, "#/ \t"))), p.isSharedDirective(title):
 		return p.applyDirective(comment)
 	case titleDirective.MatchString(title):
 		return p.applyIfValid(comment)
@@ -88,8 +88,9 @@ func (p *parser) parseComment(l line) error {
 	return p.applyIfValid(l)
 }
 
-// applyIfValid handles a comment that can be a directive only because of its non-ASCII spaces. Existing files may rely
-// on such a comment being ignored, so it is not an error if the directive is unknown, is malformed or has no request.
+// applyIfValid handles an optional directive: a comment that can be a directive only because of its non-ASCII spaces.
+// Existing files may rely on such a comment being ignored, so it is not an error if the directive is unknown, is
+// malformed or has no request. [parseWithoutInvalid] handles the errors that depend on the rest of the file.
 func (p *parser) applyIfValid(l line) error {
 	m := directive.FindStringSubmatch(l.text)
 	if m == nil {
@@ -97,9 +98,9 @@ func (p *parser) applyIfValid(l line) error {
 	}
 
 	text, name, value := trimComment(l.text), m[1], m[2]
-	isValid := name == "@name" || name == "@volatile" || (name == "@expect" && value != "") ||
+	isValid := name == "@name" || (name == "@volatile" && value == "") || (name == "@expect" && value != "") ||
 		(name == "@adds" && addition.MatchString(value)) || statusLine.MatchString(text) || p.isSharedDirective(text)
-	if !isValid {
+	if !isValid || !p.isEnabled(l.number) {
 		return nil
 	}
 

@@ -182,9 +182,27 @@ func TestUnusualSpacesInOtherComments(t *testing.T) {
 	for _, comment := range []string{
 		"#_@todo check this", "//_@author Eve", "#_@status 404 is rare", "#_@status 500", "#_@expect", "#_@shared by all users", "#_@adds a fee",
 		"###_@status_of_the_order", "#_@expect paid\n#_GET /old\n###", "### @status_404\n###",
+		"###_#_@expect paid\n###", "###_#_@todo add 1 to $ in sum",
 	} {
 		for _, space := range unusualSpaces {
 			if got := describeDirectives(strings.ReplaceAll(comment, "_", space) + "\nGET /"); got != want {
+				t.Errorf("%q with %+q: got %s, want %s", comment, space, got, want)
+			}
+		}
+	}
+}
+
+// A comment with an unusual space is ignored if the file would be invalid with its directive. The other directives still apply.
+func TestUnusualSpacesKeepFileValid(t *testing.T) {
+	const file = "# @name put\n%s\nPUT /\n###\n#_@adds 1 to $.n in sum\nPUT /{{put.response.body.id}}\n###\n#_@name sum\n#_@expect paid\nGET /"
+	for _, comment := range []string{
+		"#_@adds a fee to $5 in total", "#_@adds 1 to $.n in missing", "#_@expect {{undefined}}", "#_@expect {\n#_\"a\":_1,\n#_}",
+		"#_@name of the user", "#_@volatile data is not cached",
+	} {
+		blankLines := strings.Repeat("\n", strings.Count(comment, "\n"))
+		want := describeDirectives(strings.ReplaceAll(fmt.Sprintf(file, blankLines), "_", " "))
+		for _, space := range unusualSpaces {
+			if got := describeDirectives(strings.ReplaceAll(fmt.Sprintf(file, comment), "_", space)); got != want {
 				t.Errorf("%q with %+q: got %s, want %s", comment, space, got, want)
 			}
 		}

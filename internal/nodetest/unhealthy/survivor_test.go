@@ -10,6 +10,7 @@ import (
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/cluster"
 	"github.com/holdfast-go/holdfast/holdfasttest"
+	"github.com/holdfast-go/holdfast/sbr"
 )
 
 // withStoreLostAfter returns a configuration whose nodes read Config.StoreLostAfter from limit when they start.
@@ -80,6 +81,22 @@ func TestMinorityDoesNotWaitForStore(t *testing.T) {
 		h.isolateNode(2)
 		h.wantExit(h.Node(2), 13*time.Second, 22*time.Second, cluster.ErrLostQuorum)
 	})
+}
+
+// The store would not help a survivor that its strategy stops.
+func TestStoppedSideDoesNotWaitForStore(t *testing.T) {
+	for name, rules := range map[string]holdfast.SplitBrain{
+		"down-all":      {Strategy: sbr.DownAll{}},
+		"static-quorum": {Strategy: sbr.StaticQuorum{QuorumSize: 2}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runHotel(t, holdfasttest.Config{Nodes: 2, Configure: func(_ int, c *holdfast.Config) { c.SplitBrain = rules }}, func(h hotel) {
+				h.StoreDown(45 * time.Second)
+				h.Cut(0, 1)
+				h.wantExit(h.Node(0), 0, 22*time.Second, cluster.ErrLostQuorum)
+			})
+		})
+	}
 }
 
 func TestShutdownInterruptsWaitForStore(t *testing.T) {

@@ -97,7 +97,7 @@ func TestHangingHandlerIsReported(t *testing.T) {
 					t.Errorf("got %+v after %v, want no failure yet", got, tt.quiet)
 				}
 				time.Sleep(tt.reported - tt.quiet)
-				if got := b.Failures(); len(got) != 1 || !strings.Contains(got[0].Cause, "has not returned") {
+				if got := b.Failures(); len(got) != 1 || !strings.Contains(got[0].Cause, "event 1 of a") {
 					t.Errorf("got %+v after %v, want the hanging handler", got, tt.reported)
 				}
 
@@ -110,4 +110,26 @@ func TestHangingHandlerIsReported(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Each call returns, so a page that takes many minutes is not a hang.
+func TestSlowHandlerIsNoFailure(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLedger(t, memory.New())
+		l.deposit("a", make([]int, 100)...)
+		b := bind(t, projection.Config[Deposited, projection.NoTx]{
+			Name: "mails", Source: newAccounts(), View: projection.Idempotent(l.store),
+			Handle: func(context.Context, projection.NoTx, projection.Envelope[Deposited]) error {
+				time.Sleep(5 * time.Second)
+				return nil
+			},
+		}, l.store, persistence.BindOptions{})
+		p := start(t, b, process(0, 1, 1))
+
+		time.Sleep(8 * time.Minute)
+		if got := b.Failures(); len(got) > 0 {
+			t.Errorf("got %+v, want no failure", got)
+		}
+		p.end(t)
+	})
 }

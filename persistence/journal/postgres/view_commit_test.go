@@ -61,6 +61,34 @@ func TestViewStuckAtFailedCommit(t *testing.T) {
 	}
 }
 
+// The first event cannot commit without the second one, and both wait for a row from elsewhere. The view continues when
+// that row arrives, although it has been stuck at the first event.
+func TestViewRetriesWholePageAfterFailedCommit(t *testing.T) {
+	l := newLines(t, freshSchema(t))
+	l.tables = []string{
+		"CREATE TABLE customer (name TEXT PRIMARY KEY)",
+		"CREATE TABLE invoice (name TEXT PRIMARY KEY REFERENCES customer DEFERRABLE INITIALLY DEFERRED)",
+		"CREATE TABLE item (name TEXT REFERENCES invoice DEFERRABLE INITIALLY DEFERRED)",
+	}
+	l.after = func(ctx context.Context, tx *sql.Tx, e lineEvent) error {
+		_, err := tx.ExecContext(ctx, map[uint64]string{1: "INSERT INTO item VALUES ('a')", 2: "INSERT INTO invoice VALUES ('a')"}[e.Seq])
+		return err
+	}
+	l.add("a", time.Now(), false)
+	l.add("a", time.Now(), false)
+	b, stop := l.follow()
+	defer stop()
+
+	waittest.Until(t, "the slice is stuck", func() bool {
+		failures := b.Failures()
+		return len(failures) == 1 && failures[0].Stuck != nil
+	})
+	if _, err := l.db.ExecContext(t.Context(), "INSERT INTO customer VALUES ('a')"); err != nil {
+		t.Fatal(err)
+	}
+	l.await(2)
+}
+
 // After a lost connection, the next commit is checked. That must neither blame an event nor disturb a handler that
 // recovers with a savepoint, satisfies a deferred constraint late, or leaves its rows open.
 func TestViewCheckSparesHealthyHandlers(t *testing.T) {

@@ -38,19 +38,3 @@ func TestOwnShedLoadFlagTakesPrecedence(t *testing.T) {
 		t.Errorf("got %+v, %+v, %v; want only the program's own flag set", got.HTTP, own, err)
 	}
 }
-
-// A program that has its own setting for Config.StoreLostAfter keeps it, and still gets the other optional flag.
-func TestOwnStoreLostAfterFlagTakesPrecedence(t *testing.T) {
-	var own struct {
-		Seconds int `arg:"--store-lost-after"`
-	}
-	p := Program{Name: "shop", Config: holdfast.Config{Cluster: "shop"}, Flags: &own}
-	if err := p.validate(p.commands()); err != nil {
-		t.Fatal(err)
-	}
-
-	got, err := configured(t, p, "--store-lost-after=90 --shed-load")
-	if err != nil || got.StoreLostAfter != 0 || !got.HTTP.ShedLoad || own.Seconds != 90 {
-		t.Errorf("got %v, %+v, %+v, %v; want the program's own flag and ShedLoad set", got.StoreLostAfter, got.HTTP, own, err)
-	}
-}

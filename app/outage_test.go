@@ -1,0 +1,42 @@
+package app
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/holdfast-go/holdfast"
+)
+
+// A program that has its own setting for Config.StoreLostAfter keeps it, and still gets the other optional flag.
+func TestOwnStoreLostAfterFlagTakesPrecedence(t *testing.T) {
+	var own struct {
+		Seconds int `arg:"--store-lost-after"`
+	}
+	p := Program{Name: "shop", Config: holdfast.Config{Cluster: "shop"}, Flags: &own}
+	if err := p.validate(p.commands()); err != nil {
+		t.Fatal(err)
+	}
+
+	got, err := configured(t, p, "--store-lost-after=90 --shed-load")
+	if err != nil || got.StoreLostAfter != 0 || !got.HTTP.ShedLoad || own.Seconds != 90 {
+		t.Errorf("got %v, %+v, %+v, %v; want the program's own flag and ShedLoad set", got.StoreLostAfter, got.HTTP, own, err)
+	}
+}
+
+// Programs may read these variables themselves, so only an invalid flag is an error.
+func TestInvalidStoreLostAfter(t *testing.T) {
+	p := Program{Name: "shop", Config: holdfast.Config{Cluster: "shop", StoreLostAfter: time.Hour}}
+	for _, value := range []string{"180", "0s", "1ms"} {
+		if _, err := configured(t, p, "--store-lost-after="+value); err == nil || !strings.Contains(err.Error(), "--store-lost-after must be") {
+			t.Errorf("the flag with %s: got %v, want an error", value, err)
+		}
+	}
+
+	for _, name := range []string{storeLostAfterEnv + "_S", storeLostAfterEnv} {
+		t.Setenv(name, "180")
+		if got, err := configured(t, p, ""); err != nil || got.StoreLostAfter != time.Hour {
+			t.Errorf("%s: got %v, %v; want the program's value", name, got.StoreLostAfter, err)
+		}
+	}
+}

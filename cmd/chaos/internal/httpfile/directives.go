@@ -101,6 +101,7 @@ func (p *parser) applyIfValid(l line) error {
 	isValid := name == "@name" || (name == "@volatile" && value == "") || (name == "@expect" && value != "") ||
 		(name == "@adds" && addition.MatchString(value)) || statusLine.MatchString(text) || p.isSharedDirective(text)
 	if !isValid || !p.isEnabled(l.number) {
+		p.file.Ignored = append(p.file.Ignored, l.number)
 		return nil
 	}
 

@@ -209,6 +209,14 @@ func TestUnusualSpacesKeepFileValid(t *testing.T) {
 	}
 }
 
+func TestIgnoredDirectivesAreListed(t *testing.T) {
+	const file = "#_@expect paid\n#_@expcet paid\n#_@expect {{undefined}}\n#_a comment\nGET /"
+	f, err := Parse([]byte(strings.ReplaceAll(file, "_", "\u00a0")), getenv)
+	if err != nil || fmt.Sprint(f.Ignored) != "[2 3]" {
+		t.Errorf("got %+v, %v; want the lines 2 and 3 ignored", f, err)
+	}
+}
+
 func TestSharedVariableKeepsFirstValue(t *testing.T) {
 	f, err := Parse([]byte("# @shared a\n@a={{login.response.body.*}}\n@b={{login.response.body.*}}\n"+login+"GET /{{a}}/{{b}}"), getenv)
 	if err != nil {

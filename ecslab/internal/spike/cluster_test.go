@@ -44,6 +44,8 @@ type cluster struct {
 	fleet     *fleet.Fleet
 	nodes     []*fleet.Node
 	unhealthy [nodeCount]atomic.Bool
+	// sessionChanges counts both the losses and the returns of sessions.
+	sessionChanges atomic.Int64
 }
 
 // buildReadmeProgram returns a script that runs the README's program. It removes the last argument, which is a flag
@@ -120,6 +122,11 @@ func startCluster(t *testing.T) *cluster {
 	c.fleet = fleet.New(net, slog.New(slog.DiscardHandler), fleet.Config{
 		Bin: buildReadmeProgram(t), Logs: logs, Name: "spike", Profile: "default", Nodes: nodeCount, Quota: cpus, Memory: memory,
 		Store: c.store.URL(), Env: env,
+		Heard: func(_ *fleet.Node, e fleet.Entry) {
+			if e.Msg == "session changed" {
+				c.sessionChanges.Add(1)
+			}
+		},
 	})
 	var checks sync.WaitGroup
 	t.Cleanup(func() {
@@ -127,6 +134,9 @@ func startCluster(t *testing.T) *cluster {
 		check(t, c.fleet.Destroy(context.WithoutCancel(t.Context())))
 	})
 	check(t, c.fleet.Form(t.Context()))
+
+	c.sessionChanges.Store(0)
+	t.Cleanup(func() { t.Logf("the nodes have lost about %d sessions", (c.sessionChanges.Load()+1)/2) })
 
 	c.nodes = c.fleet.Live()
 	for i := range c.nodes {

@@ -72,6 +72,9 @@ spec:
             - {name: HOLDFAST_DISCOVERY, value: "kubernetes:app.kubernetes.io/name=bank?port=management"}
             - {name: HOLDFAST_REQUIRED_CONTACT_POINTS, value: "1"} # the store prevents a second cluster
             - {name: HOLDFAST_SHED_LOAD, value: "true"} # "false" disables the protection against traffic spikes
+            # These two suit a quarter of a CPU and 512 MiB. Go does not see the request, so raise GOMAXPROCS together with it.
+            - {name: GOMAXPROCS, value: "1"}
+            - {name: GOGC, value: "200"}
             - {name: HOLDFAST_STORE, value: "postgres://bank@postgres/bank?sslmode=disable"}
             - {name: PGPASSWORD_FILE, value: /etc/bank/password}
             - {name: HOLDFAST_MANAGEMENT_TOKEN_FILE, value: /etc/bank/token}

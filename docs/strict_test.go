@@ -54,7 +54,7 @@ func TestScheduleGuideClosesDayOnce(t *testing.T) {
 		func(closed, day string) (string, error) { return closed + day, nil },
 		func(closed string) string { return closed })
 
-	var nightly = schedule.New("close-day", "0 3 * * *", "Europe/Berlin",
+	nightly := schedule.New("close-day", "0 3 * * *", "Europe/Berlin",
 		func(ctx context.Context, r sharding.Router, due time.Time) error {
 			_, err := closeDay.Ask(ctx, r, "ledger", due.AddDate(0, 0, -1).Format(time.DateOnly))
 			return err
@@ -173,7 +173,7 @@ func TestRoomGuideSendsUpdates(t *testing.T) {
 		return struct{}{}, nil
 	})
 	cursors := sharding.Query(rooms, "cursors", func(r Room, _ string) (Room, error) { return r, nil })
-	receive := func(ctx context.Context, r sharding.Router, id, _ string, m Move) (*Update, error) {
+	receive := func(ctx context.Context, r sharding.Router, id, _ string, m Move) (*Update, error) { //nolint:unparam // SocketConfig.Receive has this type
 		if _, err := draw.Ask(sharding.CommandID(ctx, fmt.Sprint(m.Cursor)), r, id, 1); err != nil {
 			return nil, err
 		}

@@ -423,7 +423,10 @@ func (p *platform) settled() bool {
 }
 
 func (p *platform) awaitSettled() {
-	for wait.Sleep(p.ctx, tick) && !p.settled() && p.rec.elapsed() < giveUpAfter {
+	for wait.Sleep(p.ctx, tick) {
+		if p.settled() || p.rec.elapsed() >= giveUpAfter {
+			return
+		}
 	}
 }
 

@@ -110,6 +110,7 @@ func (r *record) change(kind, id string, f func(w *work)) {
 func (r *record) expect(kind, id string, due time.Time) {
 	r.change(kind, id, func(w *work) { w.due = due })
 }
+
 func (r *record) finish(kind, id string) { r.change(kind, id, func(w *work) { w.done = time.Now() }) }
 
 func (r *record) finishOnce(kind, id string) {

@@ -19,6 +19,7 @@ const (
 	titlePattern = `^@(expect\b\s*[^\s-].*|status` + statusList + `|volatile|\w+\s.*\sto\s+\$([.\[].*)?\s+in\s.*)$`
 )
 
+//nolint:gochecknoglobals // constants
 var (
 	directive = compileWithSpaces(`^[#/]+\s*(@[\w-]+)\s*(.*)$`)
 	// titleDirective matches the titles that are directives, as opposed to a title such as "@status of the order".

@@ -10,7 +10,7 @@ import (
 )
 
 var (
-	addition = compileWithSpaces(`^(.+?)\s+to\s+\$(.*?)\s+in\s+(.+)$`)
+	addition = compileWithSpaces(`^(.+?)\s+to\s+\$(.*?)\s+in\s+(.+)$`) //nolint:gochecknoglobals // a constant
 	decimal  = regexp.MustCompile(`^[+-]?\d{1,80}(\.\d{1,80})?([eE][+-]?\d{1,2})?$`)
 	// changingVariable matches the system variables that have a new value at each use.
 	changingVariable = regexp.MustCompile(`\{\{\s*%?\$(guid|uuid|random|timestamp|datetime)`)

@@ -45,11 +45,11 @@ func TestUpdateKeepsBehavior(t *testing.T) {
 		{"", "TableKey=arn:key", "deployed SecondTableKey=arn:key ShedLoad=false"},
 		{"", "ShedLoad=true", "deployed ShedLoad=true Table"},
 		{"ShedLoad true", "Image=bank:2", "deployed Image=bank:2 Table"},
-		{"ShedLoad true Size tiny", "Image=bank:2", "GoMaxProcs=auto helps.*deployed GoGc=none GoMaxProcs=none Image=bank:2 Table"},
-		{"ShedLoad true Size tiny", "TableKey=arn:key", "deployed GoGc=none GoMaxProcs=none SecondTableKey=arn:key\n"},
-		{"ShedLoad true Size tiny", "GoMaxProcs=auto", "deployed GoGc=none GoMaxProcs=auto Table"},
-		{"ShedLoad true Size tiny GoMaxProcs auto GoGc auto", "Image=bank:2", "deployed Image=bank:2 Table"},
-		{"ShedLoad true Size small", "Size=tiny", "deployed Size=tiny Table"},
+		{"ShedLoad true Size tiny", "Image=bank:2", "TinyGoMaxProcs=1 helps.*deployed Image=bank:2 Table=bank TinyGoGc= TinyGoMaxProcs=\n"},
+		{"ShedLoad true Size tiny", "TableKey=arn:key", "deployed SecondTableKey=arn:key TinyGoGc= TinyGoMaxProcs=\n"},
+		{"ShedLoad true Size tiny", "TinyGoMaxProcs=1", "deployed Table=bank TinyGoGc= TinyGoMaxProcs=1\n"},
+		{"ShedLoad true Size tiny TinyGoMaxProcs 1 TinyGoGc 200", "Image=bank:2", "deployed Image=bank:2 Table=bank\n"},
+		{"ShedLoad true Size small", "Size=tiny", "deployed Size=tiny Table=bank\n"},
 	} {
 		cmd := exec.CommandContext(t.Context(), "./up", "bank", c.args)
 		cmd.Env = append(os.Environ(), "PATH="+dir+":"+os.Getenv("PATH"), "STATE=Table bank DesiredCount 3", "SHED="+c.before)

@@ -50,6 +50,43 @@ func TestFailingViewIsReportedUntilItRecovers(t *testing.T) {
 	})
 }
 
+// After a long outage of the store, a view waits for its next attempt. The status reports that without a long gap.
+func TestViewInBackoffIsReported(t *testing.T) {
+	slowtest.Skip(t)
+	books := persistence.NewType("book", func(sum int, e booked) int { return sum + e.Amount })
+	view := projection.New(projection.Config[booked, projection.NoTx]{
+		Name: "sums", Source: books, View: projection.Idempotent(nil),
+		Handle: func(context.Context, projection.NoTx, projection.Envelope[booked]) error { return nil },
+	})
+
+	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Entities: []sharding.Entity{books, view}}, func(c *holdfasttest.Cluster) {
+		// watch returns the longest time without a problem before the view is reported, and whether it is.
+		watch := func(outage time.Duration) (gap time.Duration, reported bool) {
+			pause(soon)
+			c.StoreDown(outage)
+			pause(outage)
+			for range 40 {
+				list := c.Node(0).Problems(c.Context()).Problems
+				if strings.Contains(kinds(list), string(problems.ViewFailing)) {
+					return gap, true
+				}
+				if len(list) == 0 {
+					gap += 500 * time.Millisecond
+				}
+				pause(500 * time.Millisecond)
+			}
+			return gap, false
+		}
+
+		if _, reported := watch(5 * time.Second); reported {
+			c.Error("got a failing view after a short outage, want none")
+		}
+		if gap, reported := watch(35 * time.Second); !reported || gap > 3*time.Second {
+			c.Errorf("got reported = %t after %v without a problem, want a report within 3s", reported, gap)
+		}
+	})
+}
+
 func TestFailingPartnerIsReportedUntilItRecovers(t *testing.T) {
 	t.Parallel()
 	var away atomic.Bool

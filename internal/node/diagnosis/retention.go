@@ -11,7 +11,7 @@ import (
 	"github.com/holdfast-go/holdfast/problems"
 )
 
-// recordRetention stores the retention period of another member, and forgets those of former members. A value cannot
+// recordRetention stores the retention period of another member, and forgets former members. A value cannot
 // change while its node runs, so it stays valid if a later query fails.
 func (w *Watch) recordRetention(id member.NodeID, retention time.Duration) {
 	view := w.cfg.Cluster.View()

@@ -20,7 +20,7 @@ type groups struct {
 	running sync.WaitGroup
 }
 
-// A tally counts the calls that have failed, and those that have succeeded within a second.
+// A tally counts the failed calls, and the calls that have succeeded within a second.
 type tally struct{ failed, quick atomic.Int64 }
 
 // runGroups runs a test with loaded entities, on a store with the given capacity per second.

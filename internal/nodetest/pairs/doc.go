@@ -1,7 +1,7 @@
 // Package pairs tests that no ordinary event, or pair of events, stops a cluster or causes a wrong result. It runs
 // complete nodes in virtual time. Its tests need the build tag pairs, and run in the long step pairs.
 //
-// A cell is a pair of events, and is named NODES/FIRST/SECOND/OFFSET/SEED. Its seed selects the victims, but not the
+// A cell is a pair of events, with a name of the form NODES/FIRST/SECOND/OFFSET/SEED. Its seed selects the victims, but not the
 // schedule of the goroutines. There are 3,600 cells, and each takes one or two seconds of processor time, so a run
 // takes a sample. The environment variable SEED selects it.
 //
@@ -50,7 +50,7 @@
 //
 //   - Package holdfasttest cannot add nodes. A cell therefore starts with spare nodes and stops them. Their next
 //     processes wait in Config.Configure until the platform needs them.
-//   - It cannot break discovery either. The event discovery-down delays new tasks and makes the evidence fail, which is
+//   - It cannot break discovery either. The event discovery-down delays new tasks and fails requests for evidence, which is
 //     equivalent because members do not use discovery.
 //   - A paused process is separated from the network and the store, but its goroutines keep running.
 //   - The address of an exited task refuses connections, whereas on Fargate it soon becomes silent.

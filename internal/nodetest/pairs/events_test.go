@@ -12,7 +12,7 @@ type event struct {
 	name string
 	// spares is the number of additional addresses that the event needs in a cluster of n nodes.
 	spares func(n int) int
-	// run injects the event, and returns when it is over.
+	// run injects the event, and returns when it has finished.
 	run func(p *platform)
 }
 

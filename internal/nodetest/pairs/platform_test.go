@@ -110,7 +110,7 @@ func newPlatform(ctx context.Context, c cell, rec *record) *platform {
 func (p *platform) configure(i int, cfg *holdfast.Config) {
 	t, initial := p.nextTask(i)
 	if t == nil {
-		cfg.Cluster = "" // the run is over, so the start must fail
+		cfg.Cluster = "" // the run has finished, so the start must fail
 		return
 	}
 
@@ -461,7 +461,7 @@ func (p *platform) find(match func(*task) bool) []*task {
 	return slices.DeleteFunc(slices.Clone(p.tasks), func(t *task) bool { return !match(t) })
 }
 
-// pick is like find, in an order that the seed determines.
+// pick is like find, but shuffles the result with the seed.
 func (p *platform) pick(match func(*task) bool) []*task {
 	found := p.find(match)
 	p.locked(func() { p.choice.Shuffle(len(found), func(i, j int) { found[i], found[j] = found[j], found[i] }) })

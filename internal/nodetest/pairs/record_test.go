@@ -36,7 +36,7 @@ type result struct {
 	// Stalled is the time for which some work of each kind was late, and Excess the part that was avoidable.
 	Stalled map[string]float64
 	Excess  map[string]float64
-	// Ended is when both events were over, and Recovery how much later the last work was late.
+	// Ended is when both events had finished, and Recovery how much later the last work was late.
 	Ended    float64
 	Recovery float64
 	Never    bool
@@ -45,7 +45,7 @@ type result struct {
 	VictimExits  int
 	FailedStarts int
 	Killed       int
-	// Person is "avoidable" if the last members exited by themselves, and "inevitable" if the events stopped them all.
+	// Person is "avoidable" if the last members exited without an event, and "inevitable" if the events stopped them all.
 	Person         string
 	StatesLost     int
 	FailedAttempts int
@@ -209,7 +209,7 @@ func overlaps(spans []span, from, to time.Time) bool {
 	return slices.ContainsFunc(spans, func(s span) bool { return from.Before(s.to) && !to.Before(s.from) })
 }
 
-// judge completes the result. ended is when both events were over, and settled when the platform had replaced all tasks.
+// judge completes the result. ended is when both events had finished, and settled when the platform had replaced all tasks.
 func (r *record) judge(ended, settled time.Time) result {
 	r.mu.Lock()
 	defer r.mu.Unlock()

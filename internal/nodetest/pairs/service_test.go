@@ -157,7 +157,7 @@ func (s *service) beat(ctx context.Context, p daemon.Process) error {
 	return nil
 }
 
-// retry repeats a call through the load balancer until it succeeds. It returns false if the cell is given up first.
+// retry repeats a call through the load balancer until it succeeds. It returns false if the cell times out first.
 func (s *service) retry(kind, id string, call func(ctx context.Context, n *holdfast.Node) error) bool {
 	s.rec.expect(kind, id, time.Now())
 	for s.rec.elapsed() < giveUpAfter {

@@ -85,7 +85,7 @@ func startAuditedBank(t *testing.T, views ...string) *auditedBank {
 		}))
 	}
 
-	// Setting PollFrom makes the views poll. With PollTo, they would keep their rate on a table that seems merely slow.
+	// The views poll because PollFrom is set. With PollTo, they would keep their rate on a table that seems merely slow.
 	for _, name := range views {
 		entities = append(entities, projection.New(projection.Config[deposited, projection.NoTx]{
 			Name: name, Source: accounts, View: projection.Idempotent(nil), PollFrom: projection.DefaultPollFrom,

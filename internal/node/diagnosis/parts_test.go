@@ -54,6 +54,7 @@ func TestFailingViewIsReportedUntilItRecovers(t *testing.T) {
 func TestViewInBackoffIsReported(t *testing.T) {
 	slowtest.Skip(t)
 	books := persistence.NewType("book", func(sum int, e booked) int { return sum + e.Amount })
+	persistence.Query(books, "sum", func(sum int, _ struct{}) (int, error) { return sum, nil })
 	view := projection.New(projection.Config[booked, projection.NoTx]{
 		Name: "sums", Source: books, View: projection.Idempotent(nil),
 		Handle: func(context.Context, projection.NoTx, projection.Envelope[booked]) error { return nil },

@@ -81,7 +81,7 @@ func TestStreamGuideReturnsReply(t *testing.T) {
 		llm    = workflow.NewLimit("llm", func(key string) int { return 5 })
 	)
 
-	var turns = workflow.New("turn", func(ctx context.Context, w *workflow.Run, p Prompt) (string, error) {
+	turns := workflow.New("turn", func(ctx context.Context, w *workflow.Run, p Prompt) (string, error) {
 		return workflow.Step(ctx, w, "generate", func(ctx context.Context) (string, error) {
 			var reply strings.Builder
 			err := complete(ctx, p.Text, func(token string) { // your provider's client
@@ -126,7 +126,7 @@ func TestQueueGuidePublishesOnce(t *testing.T) {
 		func(o Order) int { return o.Price })
 	js, jetstream := &broker{}, &broker{}
 
-	var outbox = projection.React("outbox", orders, projection.FromNow(),
+	outbox := projection.React("outbox", orders, projection.FromNow(),
 		func(ctx context.Context, _ sharding.Router, e projection.Envelope[Order]) error {
 			body, err := json.Marshal(e.Event)
 			if err == nil {

@@ -62,7 +62,8 @@ func call[T any](ctx context.Context, l *link, write bool, do func() (T, error))
 	}
 
 	v, err := do()
-	if _, _, fails = l.condition(); fails { // the outage started during the call
+	_, _, fails = l.condition()
+	if fails { // the outage started during the call
 		return zero, fmt.Errorf("%w: the connection was reset", unknown)
 	}
 	return v, err

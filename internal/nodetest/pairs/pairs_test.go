@@ -208,7 +208,7 @@ func play(c cell, s *service) result {
 	time.Sleep(c.offset)
 	inject(c.second)
 	faults.Wait()
-	ended := time.Now()
+	finished := time.Now()
 	rec.note("both events are over")
 
 	// The cluster must stay whole for long enough that a member without a session would have exited.
@@ -229,9 +229,9 @@ func play(c cell, s *service) result {
 
 	if rec.elapsed() >= giveUpAfter {
 		rec.update(func(res *result) { res.Never = true })
-		return rec.judge(ended, settled)
+		return rec.judge(finished, settled)
 	}
 	s.audit()
 	await(time.Second, func() bool { return rec.statusIsWell() || time.Since(settled) > staleAfter+2*statusEvery })
-	return rec.judge(ended, settled)
+	return rec.judge(finished, settled)
 }

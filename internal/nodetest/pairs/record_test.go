@@ -36,8 +36,8 @@ type result struct {
 	// Stalled is the time for which some work of each kind was late, and Excess the part that was avoidable.
 	Stalled map[string]float64
 	Excess  map[string]float64
-	// Ended is when both events had finished, and Recovery how much later the last work was late.
-	Ended    float64
+	// Finished is the time at which both events were over. Recovery is how long work was still delayed after that.
+	Finished float64
 	Recovery float64
 	Never    bool
 
@@ -209,17 +209,17 @@ func overlaps(spans []span, from, to time.Time) bool {
 	return slices.ContainsFunc(spans, func(s span) bool { return from.Before(s.to) && !to.Before(s.from) })
 }
 
-// judge completes the result. ended is when both events had finished, and settled when the platform had replaced all tasks.
-func (r *record) judge(ended, settled time.Time) result {
+// judge completes the result. finished is when both events were over, and settled when the platform had replaced all tasks.
+func (r *record) judge(finished, settled time.Time) result {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 
 	res := r.result
 	res.Stalled, res.Excess, res.Blind, res.Stale = map[string]float64{}, map[string]float64{}, map[string]float64{}, map[string]float64{}
-	res.Ended, res.Virtual = seconds(ended.Sub(r.zero())), seconds(r.elapsed())
+	res.Finished, res.Virtual = seconds(finished.Sub(r.zero())), seconds(r.elapsed())
 
 	stalls := map[string][]span{}
-	recovered := ended
+	recovered := finished
 	for key, w := range r.work {
 		s := span{w.due, w.done}
 		if s.to.IsZero() {
@@ -235,7 +235,7 @@ func (r *record) judge(ended, settled time.Time) result {
 			r.noteStall(key, s)
 		}
 	}
-	res.Recovery = seconds(recovered.Sub(ended))
+	res.Recovery = seconds(recovered.Sub(finished))
 
 	for kind, spans := range stalls {
 		var stalled, excess time.Duration

@@ -15,7 +15,8 @@
 //
 // A [Gate] adds an adaptive concurrency limit to the store, and each [Flow] through
 // the gate has its own queue. A flow uses only the first rule. While it is overloaded, it
-// rejects an arrival if more operations are waiting than running, and its queue has not emptied for half a second.
+// rejects an arrival if more operations are waiting than running, unless they have just reached an
+// empty flow and can be finished in half a second.
 // It drops started work that would not finish in half of its timeout.
 // Calls that are lost in the store's own queue can also start an overload.
 // It ends after 3 s without a rejection, or 1 s without a queue.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/holdfasttest"
+	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
@@ -20,13 +21,26 @@ type groups struct {
 	running sync.WaitGroup
 }
 
-// A tally counts the failed calls, and the calls that have succeeded within a second.
-type tally struct{ failed, quick atomic.Int64 }
+// A tally counts the failed calls, those of them that were not rejected, and the calls that have succeeded within a second.
+type tally struct{ failed, late, quick atomic.Int64 }
+
+func declarePure(t *persistence.Type[int, int]) sharding.Method[int, int] {
+	return persistence.Handle(t, "add", func(_, d int) ([]int, error) { return []int{d}, nil }, func(n int) int { return n })
+}
+
+// declareWithContext declares a handler that may have effects, so its write cannot be dropped once it has run.
+func declareWithContext(t *persistence.Type[int, int]) sharding.Method[int, int] {
+	return persistence.HandleResult(t, "add", func(_ context.Context, _ persistence.Result[int], d int) ([]int, error) {
+		return []int{d}, nil
+	}, func(r persistence.Result[int]) int { return r.State })
+}
 
 // runGroups runs a test with loaded entities, on a store with the given capacity per second.
-func runGroups(t *testing.T, capacity int, test func(g *groups)) {
+func runGroups(t *testing.T, capacity int, declare func(*persistence.Type[int, int]) sharding.Method[int, int], test func(g *groups)) {
 	const entities = 1200
-	accounts, add := counter("account")
+	accounts := persistence.NewType("account", func(n, d int) int { return n + d })
+	accounts.PassivateAfter = time.Hour
+	add := declare(accounts)
 	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 1, Entities: []sharding.Entity{accounts}}, func(c *holdfasttest.Cluster) {
 		var next atomic.Int64
 		g := &groups{call: func() error {
@@ -52,8 +66,12 @@ func (g *groups) offer(size int, every, d time.Duration) *tally {
 	for range d / every {
 		for range size {
 			g.running.Go(func() {
-				if started := time.Now(); g.call() != nil {
+				started := time.Now()
+				if err := g.call(); err != nil {
 					out.failed.Add(1)
+					if sharding.CodeOf(err) != sharding.Overloaded {
+						out.late.Add(1)
+					}
 				} else if time.Since(started) < time.Second {
 					out.quick.Add(1)
 				}
@@ -67,8 +85,13 @@ func (g *groups) offer(size int, every, d time.Duration) *tally {
 // After a spike, a store at a quarter of its capacity serves every call. The single calls between the groups lower the
 // gate's limit, so most of a group has to wait.
 func TestGroupsAfterSpike(t *testing.T) {
-	const capacity, size, every = 200, 10, 250 * ms
-	runGroups(t, capacity, func(g *groups) {
+	t.Run("10", func(t *testing.T) { testGroupsAfterSpike(t, 10, 250*ms) })
+	t.Run("50", func(t *testing.T) { testGroupsAfterSpike(t, 50, 900*ms) })
+}
+
+func testGroupsAfterSpike(t *testing.T, size int, every time.Duration) {
+	const capacity = 200
+	runGroups(t, capacity, declarePure, func(g *groups) {
 		g.running.Go(func() { g.offer(1, 90*ms, 85*time.Second) })
 		before := g.offer(size, every, 7*time.Second)
 		spike := g.offer(1, time.Second/(3*capacity), 8*time.Second)
@@ -86,7 +109,7 @@ func TestGroupsAfterSpike(t *testing.T) {
 // A flood that arrives in groups is still rejected, also after a lull, so that the other calls succeed quickly.
 func TestFloodInGroups(t *testing.T) {
 	const capacity, size, every, seconds = 100, 50, 200 * ms, 20
-	runGroups(t, capacity, func(g *groups) {
+	runGroups(t, capacity, declarePure, func(g *groups) {
 		g.offer(size, every, 12*time.Second)
 		first := g.offer(size, every, seconds*time.Second)
 		g.offer(4, every, 2*time.Second)
@@ -100,4 +123,26 @@ func TestFloodInGroups(t *testing.T) {
 			}
 		}
 	})
+}
+
+// A flood is not mistaken for a group when the queue empties. Its handlers would run, and their writes would be late.
+func TestFloodIsNoGroup(t *testing.T) {
+	const capacity, seconds = 100, 20
+	for name, flood := range map[string]struct {
+		size  int
+		every time.Duration
+	}{"steady": {10, 10 * ms}, "in waves": {300, 800 * ms}} {
+		t.Run(name, func(t *testing.T) {
+			runGroups(t, capacity, declareWithContext, func(g *groups) {
+				g.offer(flood.size, flood.every, 15*time.Second)
+				calls := g.offer(flood.size, flood.every, seconds*time.Second)
+				g.running.Wait()
+
+				quick, late := 100*calls.quick.Load()/(capacity*seconds), 100*calls.late.Load()/(capacity*seconds)
+				if quick < 60 || late > 10 {
+					t.Errorf("got %d%% of the capacity for quick calls and %d%% for late ones, want at least 60%% and at most 10%%", quick, late)
+				}
+			})
+		})
+	}
 }

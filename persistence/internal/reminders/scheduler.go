@@ -135,12 +135,12 @@ func (r *Scheduler) index(shard int, a shardlog.Assignment) *Index {
 	return x
 }
 
-// isReassigned reports whether the shard has been reassigned since a was activated.
-func (r *Scheduler) isReassigned(a *sharding.Activation) bool {
+// isReplaced reports whether the shard now has another index for the same assignment as x.
+func (r *Scheduler) isReplaced(shard int, x *Index) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	x := r.shards[a.Shard]
-	return x != nil && x.assignment != shardlog.Assignment{Generation: a.Generation, Epoch: a.Epoch}
+	current := r.shards[shard]
+	return current != nil && current != x && current.assignment == x.assignment
 }
 
 // RecordDue adds a reminder to the stored index. It must be called before the events that set the reminder are stored.
@@ -155,8 +155,9 @@ func (r *Scheduler) RecordDue(ctx context.Context, a *sharding.Activation, due i
 		if err = x.recordDue(ctx, a.Node, a.ID, due, unread); err != nil {
 			break
 		}
-		// A newer assignment may have read the index before this write.
-		if r.Index(a) == x || r.isReassigned(a) {
+		// A replacement may have read the log before this write. One that is created later will see the write, and
+		// must not be created here: if the node has lost the shard, it would be dropped and read again without end.
+		if !r.isReplaced(a.Shard, x) {
 			return nil
 		}
 	}

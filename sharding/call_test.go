@@ -3,9 +3,12 @@ package sharding_test
 import (
 	"bytes"
 	"errors"
+	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/protobuf/types/known/wrapperspb" //nolint:depguard // as users have them
@@ -82,6 +85,42 @@ func TestLostCallBufferIsNotReused(t *testing.T) {
 			if !bytes.Equal(p.sent, p.copied) {
 				t.Fatalf("packet %d of %d changed after it was handed to the lane", i, len(lost))
 			}
+		}
+	})
+}
+
+// A retry that finds the buffer full is reported as Lost, because Overloaded would claim that the call has not run.
+func TestRetryFindsBufferFull(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		typ, put := logType()
+		w := ownerless(t, 2, func(c *sharding.Config) { c.BufferCalls = 1 }, typ)
+		caller, owner := w.Nodes[0], w.Nodes[1]
+		w.Assign(shard0, owner)
+		inFlight := make(chan remote.Post, 1)
+		w.hooks.Store(&hooks{posted: func(_ *shardtest.Node, kind wire.RequestKind, p *remote.Post) bool {
+			if kind == wire.RequestCall {
+				inFlight <- *p
+			}
+			return kind == wire.RequestCall
+		}})
+
+		ctx := within(t, time.Minute)
+		result := make(chan error)
+		go func() {
+			_, err := put.Ask(sharding.CommandID(ctx, "1"), caller, "e", note{Sender: "asker"})
+			result <- err
+		}()
+		first := <-inFlight
+
+		w.Expire(owner)
+		synctest.Wait()
+		shardtest.MustTell(ctx, t, put, caller, "e", note{Sender: "teller"})
+		first.Done(nil, &remote.Error{Code: remote.CodeLaneLost, Text: "lost"})
+
+		err := <-result
+		wantCode(t, err, sharding.Lost)
+		if !strings.Contains(fmt.Sprint(err), "bytes is full (an earlier attempt") {
+			t.Errorf("got %v, want the causes of both attempts", err)
 		}
 	})
 }

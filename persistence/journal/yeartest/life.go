@@ -251,6 +251,7 @@ func (l *life) checkAccount(n *node, id string) {
 		return
 	}
 
+	n.recordTime() // interest may have become due just before the read
 	want := l.model.accounts[id]
 	if got.Sum != want.sum {
 		l.t.Errorf("account %s: got %d, want %d", id, got.Sum, want.sum)

@@ -29,6 +29,12 @@ func TestMemoryStoreLastsForYears(t *testing.T) {
 	yeartest.Run(t, yeartest.Store{Seed: seed, Open: func(*testing.T) journal.Journal { return s }})
 }
 
+// With this seed, an account's interest becomes due two minutes before the account is checked.
+func TestInterestDueJustBeforeCheck(t *testing.T) {
+	s := lasting{memory.New()}
+	yeartest.Run(t, yeartest.Store{Seed: 736606212321280929, Days: 120, Open: func(*testing.T) journal.Journal { return s }})
+}
+
 func TestFileLastsForYears(t *testing.T) {
 	slowtest.Skip(t)
 	dir, err := os.MkdirTemp("/dev/shm", "holdfast") //nolint:usetesting // it writes once a minute, for years

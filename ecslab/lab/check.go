@@ -156,8 +156,11 @@ func (c Config) sysctls() map[string]string {
 		// An idle flow is forgotten, and its next packet belongs to none.
 		"net/netfilter/nf_conntrack_tcp_timeout_established": strconv.Itoa(max(1, int(c.compressedWait(c.IdleTimeout)/time.Second))),
 		"net/netfilter/nf_conntrack_tcp_loose":               "0",
-		"net/ipv4/conf/all/send_redirects":                   "0",
-		"net/ipv4/conf/eth0/send_redirects":                  "0",
+		// A flow that has been reset is forgotten immediately. Otherwise a new connection from the same source port
+		// would be sent to the removed target, and refused. The node's own resets close a flow only since Linux 6.3.
+		"net/netfilter/nf_conntrack_tcp_timeout_close": "0",
+		"net/ipv4/conf/all/send_redirects":             "0",
+		"net/ipv4/conf/eth0/send_redirects":            "0",
 	}
 }
 

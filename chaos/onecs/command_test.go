@@ -10,6 +10,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"os/exec"
+	"os/signal"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -239,6 +240,11 @@ func TestWrongSettingsChangeNothing(t *testing.T) {
 }
 
 func TestHangupRestoresCount(t *testing.T) {
+	// Under nohup, the command would inherit an ignored SIGHUP. It gets the default action if this process handles the signal.
+	hangups := make(chan os.Signal, 1)
+	signal.Notify(hangups, syscall.SIGHUP)
+	defer signal.Stop(hangups)
+
 	c := newCommandTest(t, time.Second)
 	c.start(t, "--scenario=scale-3-9-3")
 	c.signalAtCount(t, 9, syscall.SIGHUP)

@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/holdfast-go/holdfast/ecslab/balancer"
 )
@@ -45,6 +46,7 @@ func TestSourcePortIsReusableAfterReset(t *testing.T) {
 
 	_, err = n.applyRules(ctx, balancer.Node{Targets: current, Reset: removed})
 	must(err)
+	must(first.SetDeadline(time.Now().Add(time.Minute)))
 	_, err = io.WriteString(first, "request")
 	must(err)
 	if _, err := first.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {

@@ -90,13 +90,16 @@ func TestOverloadByRequestsWithMultipleSteps(t *testing.T) {
 	for _, tt := range []struct {
 		name       string
 		operations int // per request
+		periods    int // of 5 s, one of which must reach 80% of the capacity
 		connect    func(*holdfast.Node) sender
 	}{
-		{"command that creates", 1, asking(createOrder)},
-		{"command to a cold entity", 2, asking(addToCart)},
-		{"transaction over two types", 3, transacting(addToCart, addToItem)},
-		{"idempotency key", 4, postingWithKey(addToCart)},
-		{"transaction over five entities", 6, transacting(addToCart, addToItem, addToItem, addToItem, addToItem)},
+		{"command that creates", 1, 1, asking(createOrder)},
+		// The overload of a node's loads can end while only its writes are queued. Detecting it again
+		// lowers the throughput for about two seconds, and can happen several times.
+		{"command to a cold entity", 2, 6, asking(addToCart)},
+		{"transaction over two types", 3, 1, transacting(addToCart, addToItem)},
+		{"idempotency key", 4, 1, postingWithKey(addToCart)},
+		{"transaction over five entities", 6, 1, transacting(addToCart, addToItem, addToItem, addToItem, addToItem)},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
@@ -119,11 +122,9 @@ func TestOverloadByRequestsWithMultipleSteps(t *testing.T) {
 				c.Overload(operations, time.Hour)
 				offer(c, 10*capacity, 10*time.Second, request)
 
-				// The overload of a node's loads can end while only its writes are queued. Detecting it again
-				// lowers the throughput for about two seconds, so the test waits for a period without that.
 				var periods []int64
 				want := int64(4 * capacity)
-				for range 6 {
+				for range tt.periods {
 					completed.Store(0)
 					offer(c, 10*capacity, 5*time.Second, request)
 					periods = append(periods, completed.Load())

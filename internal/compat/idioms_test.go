@@ -27,6 +27,7 @@ func TestIdiomsAreRightAsAtTheRelease(t *testing.T) {
 		{"release9", "replay", nil},
 		{"release10", "replay", nil},
 		{"release11", "replay", nil},
+		{"release12", "replay", nil},
 	} {
 		t.Run(string(tt.release), func(t *testing.T) {
 			checkout := tt.release.checkout(t)

@@ -214,7 +214,7 @@ func (r *runner) attachRun(h *history.History) {
 	r.x, r.attempts, r.expectUntil = x, x.attempts, time.Time{}
 	if h.End != nil { // the response to the last write was lost
 		r.live.set(*h, nil)
-		r.hosted.countEnd(&r.live)
+		r.hosted.reportEnd(r.activation.ID, h)
 	}
 }
 

@@ -56,16 +56,16 @@ func ExampleGiveUpAfter() {
 		if _, err := pay.Ask(ctx, w, buyer, -3); err != nil {
 			return "", err
 		}
-		// The parcel may be shipped although the request is canceled, so wait for the result.
-		parcel, err := workflow.Step(context.WithoutCancel(ctx), w, "ship", func(context.Context) (string, error) {
-			return "", errors.New("the carrier is unavailable")
+		// A lost image can be discarded. A payment or a shipment could not, so its step must not give up.
+		image, err := workflow.Step(ctx, w, "render", func(context.Context) (string, error) {
+			return "", errors.New("the renderer is unavailable")
 		}, workflow.GiveUpAfter(2))
 		if err != nil {
 			// Always lets the refund run even if the workflow has been canceled.
 			balance, err := pay.Ask(w.Always(ctx), w, buyer, 3)
 			return fmt.Sprintf("refunded, balance %d", balance), err
 		}
-		return parcel, nil
+		return image, nil
 	})
 
 	ctx := context.Background()

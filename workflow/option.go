@@ -26,7 +26,8 @@ func Attempts(n int) Option { return Option{attempts: n} }
 func Timeout(d time.Duration) Option { return Option{timeout: d} }
 
 // GiveUpAfter limits a Step to n attempts. If the last attempt fails, Step returns its error as if it
-// were [Permanent], so the workflow can compensate instead of waiting for an operator.
+// were [Permanent], so the workflow can compensate instead of waiting for an operator. A failed attempt
+// may have taken effect, so use it only for work that can be discarded, and not for a payment.
 //
 // The Step's function is never started more than n times, because each attempt is stored before it
 // starts. An attempt that is interrupted by a crash or a shutdown counts too. If it was the last one,

@@ -74,6 +74,7 @@ func allowed() map[string]string {
 		"AWS::IAM::Role RoleName":                                                      iamName,
 		"AWS::KMS::Key Description":                                                    anyText,
 		"AWS::Logs::LogGroup LogGroupName":                                             `[a-zA-Z0-9_./#-]{1,512}`,
+		"AWS::Logs::MetricFilter MetricTransformations.MetricName":                     `[^:*$]{1,255}`,
 		"AWS::SNS::Topic TopicName":                                                    `[a-zA-Z0-9_-]{1,256}`,
 		"AWS::SSM::Parameter Description":                                              anyText,
 		"AWS::SSM::Parameter Name":                                                     pathOfName,

@@ -433,3 +433,67 @@ tests:
       - alertname: HoldfastLanesBreak
         eval_time: 19m
         exp_alerts: [*lanesBreak]
+
+  - name: HoldfastWorkflowFailed fires for one failure, before a node's first scrape or much later
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_workflows_failed_total{job="bank", instance="a", holdfast_entity_type="payout"}', values: '_x2 1x5 0x150'}
+      - {series: 'holdfast_workflows_failed_total{job="bank", instance="a", holdfast_entity_type="trip"}', values: '0x79 1x80'}
+      - {series: 'holdfast_workflows_ended_total{job="bank", instance="a", holdfast_entity_type="trip", holdfast_workflow_stage="failed"}', values: '0+5x160'}
+    alert_rule_test:
+      - {alertname: HoldfastWorkflowFailed, eval_time: 1m, exp_alerts: []}
+      - alertname: HoldfastWorkflowFailed
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {job: bank, holdfast_entity_type: payout, severity: ticket}
+            exp_annotations:
+              summary: payout workflows have failed unexpectedly
+              description: "They are not retried. 'holdfast workflows list --stage failed' shows their errors."
+      - alertname: HoldfastWorkflowFailed
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {job: bank, holdfast_entity_type: payout, severity: ticket}
+            exp_annotations:
+              summary: payout workflows have failed unexpectedly
+              description: "They are not retried. 'holdfast workflows list --stage failed' shows their errors."
+      - {alertname: HoldfastWorkflowFailed, eval_time: 79m, exp_alerts: []}
+      - alertname: HoldfastWorkflowFailed
+        eval_time: 80m
+        exp_alerts:
+          - exp_labels: {job: bank, holdfast_entity_type: trip, severity: ticket}
+            exp_annotations:
+              summary: trip workflows have failed unexpectedly
+              description: "They are not retried. 'holdfast workflows list --stage failed' shows their errors."
+      - {alertname: HoldfastWorkflowFailed, eval_time: 145m, exp_alerts: []}
+
+  - name: HoldfastCompensationFailed fires for one failure, before a node's first scrape or much later
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_workflows_not_undone_total{job="bank", instance="a", holdfast_entity_type="payout"}', values: '_x2 1x5 0x150'}
+      - {series: 'holdfast_workflows_not_undone_total{job="bank", instance="a", holdfast_entity_type="trip"}', values: '0x79 1x80'}
+      - {series: 'holdfast_workflows_ended_total{job="bank", instance="a", holdfast_entity_type="trip", holdfast_workflow_stage="failed"}', values: '0+5x160'}
+    alert_rule_test:
+      - {alertname: HoldfastCompensationFailed, eval_time: 1m, exp_alerts: []}
+      - alertname: HoldfastCompensationFailed
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {job: bank, holdfast_entity_type: payout, severity: ticket}
+            exp_annotations:
+              summary: compensations of payout workflows have failed
+              description: "An effect such as a payment may remain. Search the log for 'compensation of a workflow failed'."
+      - alertname: HoldfastCompensationFailed
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {job: bank, holdfast_entity_type: payout, severity: ticket}
+            exp_annotations:
+              summary: compensations of payout workflows have failed
+              description: "An effect such as a payment may remain. Search the log for 'compensation of a workflow failed'."
+      - {alertname: HoldfastCompensationFailed, eval_time: 79m, exp_alerts: []}
+      - alertname: HoldfastCompensationFailed
+        eval_time: 80m
+        exp_alerts:
+          - exp_labels: {job: bank, holdfast_entity_type: trip, severity: ticket}
+            exp_annotations:
+              summary: compensations of trip workflows have failed
+              description: "An effect such as a payment may remain. Search the log for 'compensation of a workflow failed'."
+      - {alertname: HoldfastCompensationFailed, eval_time: 145m, exp_alerts: []}

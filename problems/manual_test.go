@@ -39,6 +39,12 @@ and [exit codes](../reference/command-line.md#exit-codes).
 Without a token, entity IDs and underlying errors are omitted.
 `)
 
+	workflows, err := os.ReadFile("testdata/failed-workflows.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	fmt.Fprintf(&b, "\n%s", workflows)
+
 	placeholders := strings.NewReplacer("{about}", "NAME", "{type}", "TYPE", "{id}", "ID")
 	for _, e := range problems.Catalog() {
 		subject := "the " + string(e.Scope)

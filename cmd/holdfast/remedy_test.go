@@ -16,6 +16,7 @@ import (
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/persistence"
+	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
 	"github.com/holdfast-go/holdfast/persistence/projection"
 	"github.com/holdfast-go/holdfast/schedule"
@@ -39,9 +40,13 @@ func (o *operated) Write(line []byte) (int, error) {
 }
 
 func operate(t *testing.T, entities ...sharding.Entity) *operated {
+	return operateOn(t, memory.New(), entities...)
+}
+
+func operateOn(t *testing.T, store journal.Journal, entities ...sharding.Entity) *operated {
 	o := &operated{t: t}
 	node, err := holdfast.Start(t.Context(), holdfast.Config{
-		Cluster: "shop", Entities: entities, Journal: memory.New(), Host: "127.0.0.1", ClusterPort: -1, ManagementPort: -1, DrainIdle: time.Millisecond,
+		Cluster: "shop", Entities: entities, Journal: store, Host: "127.0.0.1", ClusterPort: -1, ManagementPort: -1, DrainIdle: time.Millisecond,
 		Logger: slog.New(slog.NewTextHandler(o, &slog.HandlerOptions{Level: slog.LevelWarn})), Management: holdfast.Management{Tokens: []string{testToken}},
 		Timing: patienttest.Timing(), Shutdown: patienttest.Shutdown(),
 	})

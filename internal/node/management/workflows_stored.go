@@ -11,7 +11,20 @@ import (
 
 // storedWorkflows queries a workflow only if the store has it. A query starts the workflow's entity, which
 // writes a claim on some stores, so anyone could otherwise fill the store by asking for arbitrary IDs.
-type storedWorkflows struct{ workflows }
+type storedWorkflows struct {
+	workflows
+
+	// contents has its own limit on readers, so that scans, which need no token, cannot lock out operators.
+	contents entities
+}
+
+// List implements httpapi.Workflows.
+func (w storedWorkflows) List(ctx context.Context, q httpapi.WorkflowQuery) (httpapi.WorkflowPage, error) {
+	if q.Stage == string(workflow.Failed) {
+		return w.listFailed(ctx, q)
+	}
+	return w.workflows.List(ctx, q)
+}
 
 // Workflow implements httpapi.Workflows.
 func (w storedWorkflows) Workflow(ctx context.Context, entityType, id string) (httpapi.Workflow, error) {

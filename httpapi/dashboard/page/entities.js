@@ -1,7 +1,8 @@
 // The entity search, and the state and live history of one entity.
 import { $, h, show, text, count, plural, clock } from "./dom.js"
-import { contents, token, keepToken } from "./api.js"
+import { contents, get, token, keepToken } from "./api.js"
 import { enter } from "./orders.js"
+import { path, timeline } from "./workflows.js"
 
 const pollMs = 2_000, idsPerPage = 24, eventsPerPage = 20
 const kinds = { "event-sourced": "Event-sourced", "durable-state": "Durable state", workflow: "Workflow", "in-memory": "In memory" }
@@ -48,7 +49,7 @@ function close() {
 }
 
 function clearContents() {
-  for (const id of ["entity-facts", "entity-state", "entity-reminders", "entity-events"]) show($(id), null, () => [])
+  for (const id of ["entity-facts", "entity-workflow", "entity-state", "entity-reminders", "entity-events"]) show($(id), null, () => [])
   $("entity-body").hidden = true
   text($("entity-problem"), "")
 }
@@ -118,11 +119,14 @@ async function refresh() {
     if (document.hidden) return
     const entity = await contents("cluster/entity", { type: mine.type, id: mine.id })
     if (!current()) return
+    const finished = await readFinished(entity)
+    if (!current()) return
     drawState(entity)
+    drawFinished(finished, entity.state.json)
     mine.revision = entity.revision
     // The whole page of events is read again after a change, because the change may have erased some.
     const end = mine.end ?? entity.revision, key = `${entity.revision} ${mine.end}`
-    if (!$("entity-history").hidden && mine.loaded !== key) {
+    if (!finished && !$("entity-history").hidden && mine.loaded !== key) {
       const page = await readEvents(mine, end)
       if (!current()) return
       drawEvents(page, end)
@@ -137,6 +141,24 @@ async function refresh() {
   } finally {
     if (current()) timer = setTimeout(refresh, pollMs)
   }
+}
+
+// readFinished returns the status of a finished workflow, or null. The status comes from the workflow's owner. If that
+// does not respond, the page shows the stored records instead.
+async function readFinished(entity) {
+  if (entity.kind !== "workflow" || !(entity.state.json?.end || entity.state.preview)) return null
+  const status = await get(path(entity)).catch(() => null)
+  return status?.ended ? status : null
+}
+
+// drawFinished replaces the records of a finished workflow with its steps, its input and its result.
+function drawFinished(status, history) {
+  $("entity-records").hidden = Boolean(status)
+  const values = [["Input", history?.begun?.in?.j], ["Result", history?.end?.j]].filter(([, json]) => json !== undefined)
+  show($("entity-workflow"), status && [status, values], () => status && [
+    ...timeline(status),
+    ...values.flatMap(([name, json]) => [h("h4", {}, name), ...value({ json }, 2, { tabindex: "0", role: "region", "aria-label": `${name} as JSON` })]),
+  ])
 }
 
 // readEvents reads the page that ends with the event end. Large events need multiple requests.

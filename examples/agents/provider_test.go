@@ -142,3 +142,32 @@ func TestThrottledAndFilteredTurn(t *testing.T) {
 		t.Errorf("got requests at %v, want three that are 7 s apart", sent)
 	}
 }
+
+// A reply that the provider has lost never reaches the user, so a turn is charged if and only if a retry delivers one.
+func TestTurnAfterLostReply(t *testing.T) {
+	defer func() { http.DefaultClient.Transport = nil }()
+	for status, cost := range map[int]int{
+		http.StatusGatewayTimeout: price, http.StatusTooManyRequests: price, http.StatusConflict: 0, http.StatusUnauthorized: 0,
+	} {
+		requests := 0
+		http.DefaultClient.Transport = inProcess(func(w http.ResponseWriter, _ *http.Request) {
+			requests++
+			switch requests {
+			case 1: // the body is lost
+			case 2:
+				w.WriteHeader(status)
+			default:
+				_, _ = io.WriteString(w, events(`{"delta":{"content":"hi"},"finish_reason":"stop"}`))
+			}
+		})
+
+		simulate(t, 1, func(s service) {
+			model = openAI{url: "http://127.0.0.1", model: "tiny"}
+			s.say("1", "hello")
+			if messages := s.until("1", finished).Messages; (messages[1].Text == "hi") != (cost > 0) {
+				s.Errorf("status %d: got %+v, want a reply only if it is charged", status, messages)
+			}
+			s.wantTotals(0, trialCredits-cost)
+		})
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"net/url"
 	"regexp"
 	"slices"
@@ -83,7 +84,7 @@ type Ticket struct {
 
 // Charge is the payment provider's report, from its response or from a later webhook.
 type Charge struct {
-	State string `json:"state"` // anything but "paid" and "pending" is a failure
+	State string `json:"state"` // "paid", "pending", "declined" or "failed"
 }
 
 var (
@@ -110,8 +111,10 @@ func purchase(ctx context.Context, w *workflow.Run, o Order) (Ticket, error) {
 		_, err = sellHold.Ask(ctx, w, o.Show, name)
 	}
 	if err != nil {
-		// The charge may exist or still be pending, whatever the error is. The refund cancels it either way.
-		_, refund := ask[struct{}](w.Always(ctx), w, "refunds", nil)
+		var refund error
+		if !errors.Is(err, errDeclined) { // the provider has the charge, and cancels it whether it is paid or pending
+			_, refund = ask[struct{}](w.Always(ctx), w, "refunds", nil)
+		}
 		_, release := releaseHold.Ask(w.Always(ctx), w, o.Show, Release{name})
 		return Ticket{}, errors.Join(err, refund, release)
 	}
@@ -132,19 +135,33 @@ func purchase(ctx context.Context, w *workflow.Run, o Order) (Ticket, error) {
 
 // pay charges the customer. It returns nil only if the provider has confirmed the payment.
 func pay(ctx context.Context, w *workflow.Run, customer string, cents int) error {
-	charge, err := ask[Charge](ctx, w, "charges", map[string]any{"customer": customer, "cents": cents})
+	// Wait for the response even after a cancellation. Otherwise the refund could overtake the charge.
+	request := map[string]any{"customer": customer, "cents": cents}
+	charge, err := ask[Charge](context.WithoutCancel(ctx), w, "charges", request)
 	for deadline := w.Now().Add(5 * time.Minute); err == nil && charge.State == "pending"; {
 		charge, err = charged.Receive(ctx, w, max(deadline.Sub(w.Now()), time.Second))
 	}
-	if err == nil && charge.State != "paid" {
+
+	switch {
+	case err != nil, charge.State == "paid":
+		return err
+	case charge.State == "declined", charge.State == "failed":
 		return errDeclined
 	}
-	return err
+	return fmt.Errorf("the charge has the unknown state %q", charge.State)
 }
 
-// ask sends a request about this purchase to the payment provider.
+// ask sends a request about this purchase to the payment provider, until the provider accepts or declines it.
+// Other errors, such as status 401 or 409, do not show whether an earlier attempt has moved money.
 func ask[R any](ctx context.Context, w *workflow.Run, what string, in any) (R, error) {
 	return workflow.Step(ctx, w, what, func(ctx context.Context) (R, error) {
-		return api.Post[R](ctx, flags.Provider+"/"+what+"/"+url.PathEscape(w.ID()), sharding.Key(ctx), in)
+		out, err := api.Post[R](ctx, flags.Provider+"/"+what+"/"+url.PathEscape(w.ID()), sharding.Key(ctx), in)
+		if e, ok := errors.AsType[*api.ServiceError](err); ok && e.Status == http.StatusPaymentRequired {
+			return out, errDeclined
+		}
+		if err != nil {
+			return out, errors.New(err.Error()) // unlike err, this is never permanent
+		}
+		return out, nil
 	}, workflow.Timeout(5*time.Second))
 }

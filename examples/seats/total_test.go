@@ -30,7 +30,7 @@ func TestPurchaseKeepsTotal(t *testing.T) {
 		for _, id := range ids {
 			ticket, err := purchases.Wait(c.Context(), c, id)
 			sold += len(ticket.Seats)
-			if charges := max(0, b.charges(id)); charges != len(ticket.Seats) { // a refund without a charge pays nothing
+			if charges := b.charges(id); charges != len(ticket.Seats) {
 				c.Errorf("%s: got %d charges for %v, %v", id, charges, ticket, err)
 			}
 		}

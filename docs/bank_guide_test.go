@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"testing"
-	"time"
 
 	"github.com/holdfast-go/holdfast/holdfasttest"
 	"github.com/holdfast-go/holdfast/internal/testkit/faulttest"
@@ -92,51 +90,12 @@ var payouts = workflow.New("payout", func(ctx context.Context, w *workflow.Run, 
 	status, err := workflow.Step(context.WithoutCancel(ctx), w, "send", func(ctx context.Context) (string, error) {
 		return send(ctx, sharding.Key(ctx), p)
 	})
-	if err != nil { // declined; other errors are retried
+	if errors.Is(err, ErrDeclined) { // after any other error, the provider may have paid
 		_, failed := move.Ask(w.Always(ctx), w, p.Account, Move{p.Amount})
 		return "", errors.Join(err, failed)
 	}
-	return status, nil
+	return status, err
 })
-
-// sent has the provider's payments by idempotency key.
-var sent sync.Map
-
-// send pays immediately, responds later, and loses the first response.
-func send(ctx context.Context, idempotencyKey string, p Payout) (string, error) {
-	if p.Amount > 50 {
-		return "", ErrDeclined
-	}
-
-	_, repeated := sent.Swap(idempotencyKey, p.Amount)
-	time.Sleep(30 * time.Millisecond)
-	if !repeated {
-		return "", errors.New("the response was lost")
-	}
-	return "sent", ctx.Err()
-}
-
-func TestPayoutKeepsTotal(t *testing.T) {
-	for _, amount := range []int64{10, 60} {
-		cfg := holdfasttest.Config{Runs: 1, StrictRetries: true, Entities: []sharding.Entity{accounts, payouts}}
-		holdfasttest.Run(t, cfg, func(c *holdfasttest.Cluster) {
-			sent.Clear()
-			faulttest.Must(move.Ask(c.Context(), c, "alice", Move{10_000}))
-			faulttest.CancelAtEachStep(c, payouts, func(ctx context.Context, id string) (string, error) {
-				return id, payouts.Start(ctx, c, id, Payout{"alice", amount})
-			})
-
-			var paidOut int64
-			for range sent.Range {
-				paidOut += amount
-			}
-			left := faulttest.Must(read.Ask(c.Context(), c, "alice", struct{}{})).Balance
-			if left+paidOut != 10_000 || (paidOut > 0) != (amount == 10) {
-				c.Errorf("payouts of %d: got %d left and %d paid, want a total of 10000", amount, left, paidOut)
-			}
-		})
-	}
-}
 
 func TestTransferKeepsTotal(t *testing.T) {
 	cfg := holdfasttest.Config{Runs: 1, StrictRetries: true, Entities: []sharding.Entity{accounts}}

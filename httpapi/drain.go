@@ -91,30 +91,34 @@ func (d *Drain) ConnState(c net.Conn, s http.ConnState) {
 // middleware also adds "Connection: close" to every response, so that keep-alive clients
 // reconnect to another node. Requests that were already in flight get the header too, if
 // their response has not started.
-func (d *Drain) Middleware(next http.Handler) http.Handler {
+func (d *Drain) Middleware(next http.Handler) http.Handler { return d.wrapHandler(next, nil) }
+
+// wrapHandler is like Middleware, but also adds the header while isolated returns true. isolated may be nil.
+func (d *Drain) wrapHandler(next http.Handler, isolated func() bool) http.Handler {
+	shouldClose := func() bool { return d.Draining() || (isolated != nil && isolated()) }
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		d.mu.Lock()
 		d.inFlight++
 		d.mu.Unlock()
 		defer d.finishRequest()
-		lw := &leavingWriter{ResponseWriter: w, drain: d}
+		lw := &leavingWriter{ResponseWriter: w, shouldClose: shouldClose}
 		next.ServeHTTP(lw, r)
 		lw.prepareHeader() // in case the handler wrote nothing
 	})
 }
 
-// leavingWriter adds Connection: close to a response that starts while draining.
+// leavingWriter adds Connection: close to a response that starts while shouldClose returns true.
 type leavingWriter struct {
 	http.ResponseWriter
 
-	drain *Drain
-	begun bool
+	shouldClose func() bool
+	begun       bool
 }
 
 func (w *leavingWriter) prepareHeader() {
 	if !w.begun {
 		w.begun = true
-		if w.drain.Draining() {
+		if w.shouldClose() {
 			w.Header().Set("Connection", "close")
 		}
 	}

@@ -53,7 +53,7 @@ func (p *proc) onContact(id member.NodeID) {
 // about hosts that have vanished.
 func (p *proc) askPlatform(nodes []member.Node, done func(stopped []member.Node)) {
 	w := p.w
-	if !w.platform {
+	if !w.platform || len(nodes) == 0 {
 		done(nil)
 		return
 	}

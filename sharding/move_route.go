@@ -10,8 +10,7 @@ import (
 
 // The caller of each method in this file holds the slot's lock.
 
-// followMove keeps the route to the old owner of a moving shard open until that owner replies to a notice. A node of
-// release 10 does not know the request, and immediately replies with an error.
+// followMove keeps the route to the old owner of a moving shard open until that owner replies to a notice.
 func (s *slot) followMove() {
 	s.follows = true
 	if s.region.def.Handoff == HandoffDrop || (!s.ownedLocally() && !s.postNotice()) {

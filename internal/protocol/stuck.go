@@ -104,9 +104,3 @@ func (l *Leader) longestMoveTimeout() time.Duration {
 	}
 	return longest
 }
-
-// MoveTimeoutOf returns a member's Renewal.MoveTimeout, and whether the member has renewed with this leader.
-func (l *Leader) MoveTimeoutOf(id member.NodeID) (timeout time.Duration, known bool) {
-	r, known := l.lastRenewal[id]
-	return r.MoveTimeout, known
-}

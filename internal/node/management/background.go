@@ -188,8 +188,6 @@ func (b background) remedySchedule(ctx context.Context, q httpapi.Remedy) (chang
 	switch refusal, rejected := sharding.AsRefusal(err); {
 	case rejected:
 		return "", problem(http.StatusConflict, "order-refused", "%s", strings.TrimPrefix(refusal.Text, refusal.Code+": "))
-	case sharding.CodeOf(err) == sharding.UnknownMethod:
-		return "", problem(http.StatusConflict, "owner-too-old", "the node that runs the schedule has an older release of Holdfast; update that node")
 	case err != nil:
 		return "", unavailableError(err, !q.DryRun && sharding.MayHaveRun(err))
 	case !changed:

@@ -62,6 +62,19 @@ stores_postgres() {
 		with_postgresql go test -count=1 -v -tags postgres -timeout 20m -run '^TestMoveWithPostgreSQL$' ./persistence/journal/dynamodb
 }
 
+# Runs the store's tests on conda-forge's build of the newest supported PostgreSQL. The other steps use Debian's.
+step_postgresql-newest() (
+	command -v micromamba >/dev/null || die "micromamba is missing: install it to get PostgreSQL from conda-forge"
+	need_pgbouncer
+	dir=$(mktemp -d)
+	trap 'rm -rf "$dir"' EXIT
+	chmod a+rx "$dir" # the server does not run as root
+	micromamba create --quiet --yes --prefix "$dir/server" --override-channels --channel conda-forge postgresql=18.6
+	export HOLDFAST_TEST_POSTGRES_BIN=$dir/server/bin
+	"$HOLDFAST_TEST_POSTGRES_BIN/postgres" --version
+	go test -count=1 -v -tags postgres -timeout 60m ./persistence/journal/postgres | filter_results
+)
+
 stores_dynalite() {
 	on_dynalite dynamodb_tests_and_bank
 }

@@ -5,6 +5,12 @@
 
 longsteps() { go run ./internal/testkit/longsteps "$@"; }
 
+# use_newest_go selects the newest supported version of Go for the rest of a step. The file go.mod requires the oldest.
+use_newest_go() {
+	GOTOOLCHAIN=$(<.ci/newest-go)
+	go version
+}
+
 # with_postgresql COMMAND... runs a program with the variables of a temporary PostgreSQL server.
 with_postgresql() {
 	need_postgresql

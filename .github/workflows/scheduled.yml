@@ -33,7 +33,22 @@ jobs:
           key: scheduled-${{ hashFiles('go.sum') }}-${{ github.run_id }}
           restore-keys: scheduled-${{ hashFiles('go.sum') }}-
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: mamba-org/setup-micromamba@v2 # for the step postgresql-newest
+        with:
+          init-shell: none
       - run: .ci/run scheduled "$DATE"
         env:
           DATE: ${{ inputs.date }}
           REPEAT_MINUTES: 240 # the step is alone on its day
+
+  # Shows whether a new release of Go breaks Holdfast, before .ci/newest-go is changed to it.
+  stable-go:
+    runs-on: ubuntu-latest
+    container: golang:latest
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: go version && .ci/run test && go test -C holdfastvet ./...

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -24,15 +25,29 @@ func TestExactlyOnceSideBySide(t *testing.T) { updatePayments(t, "payments_manua
 // TestRetriesSideBySide does the same with functions that rely on derived IDs and on recorded replies.
 func TestRetriesSideBySide(t *testing.T) { updatePayments(t, "payments_derived", "-derived") }
 
+// recentCharacters are unknown to Go 1.26, so that its verb %q escapes them.
+const recentCharacters = "\U0001fae9\u20c1"
+
+// updatePayments also changes the version of Go in the update, and uses IDs with recentCharacters.
 func updatePayments(t *testing.T, databaseName string, flags ...string) {
-	now, before := serviceOf(t, root, "payments"), serviceOf(t, latest(t).checkout(t), "payments")
+	newest, err := os.ReadFile(filepath.Join(root, ".ci/newest-go"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	before := serviceOf(t, latest(t).checkout(t), "payments")
+	t.Setenv("GOTOOLCHAIN", strings.TrimSpace(string(newest)))
+	now := serviceOf(t, root, "payments")
+
 	control := t.TempDir()
 	s := payments{newFleet(t, append(flags, "-store="+database(t, databaseName), "-control="+control)...), control}
 	for range fleetNodes {
 		s.start(before)
 	}
 
+	waittest.Until(t, "the webhook's workflow", func() bool { return s.send(s.nodes[0], http.MethodPost, "/receipts/r", "", "") != "" })
+
 	for _, round := range []struct{ name, program string }{{"update", now}, {"rollback", before}} {
+		round.name += recentCharacters
 		s.touch(round.name + ".schedule")
 		s.awaitRuns(round.name, ".key-*", append(paymentPlaces(), "schedule"))
 		for i := range fleetNodes {
@@ -52,6 +67,7 @@ func updatePayments(t *testing.T, databaseName string, flags ...string) {
 		s.finish(round.name, append(paymentPlaces(), "schedule"))
 		s.finish(round.name+"-mixed", paymentPlaces())
 	}
+	s.checkEffects("r", 4) // one message for each invocation
 }
 
 // paymentPlaces returns the places that a request invokes.
@@ -89,9 +105,9 @@ func (s payments) killFirst() {
 }
 
 // send returns the body of a response with the status 200, or else "".
-func (s payments) send(n *process, method, path, key string) string {
+func (s payments) send(n *process, method, path, key, content string) string {
 	s.t.Helper()
-	req, err := http.NewRequestWithContext(s.t.Context(), method, n.service()+path, http.NoBody)
+	req, err := http.NewRequestWithContext(s.t.Context(), method, n.service()+path, strings.NewReader(content))
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -118,10 +134,11 @@ func (s payments) invoke(name string) {
 		for _, place := range paymentPlaces() {
 			key := ""
 			if place == "route" {
-				key = name
+				key = url.PathEscape(name)
 			}
-			s.send(n, http.MethodPost, "/"+place+"/"+name, key)
+			s.send(n, http.MethodPost, "/"+place+"/"+name, key, "")
 		}
+		s.send(n, http.MethodPost, "/webhooks/r", "", `{"amount": 1, "unknown": "`+name+`"}`)
 	}
 }
 
@@ -145,21 +162,26 @@ func (s payments) awaitRuns(name, suffix string, places []string) {
 func (s payments) finish(name string, places []string) {
 	s.t.Helper()
 	s.touch(name + ".open")
-	waittest.Until(s.t, "the gates to open", func() bool { return s.send(s.nodes[0], http.MethodPost, "/gates/"+name, "") != "" })
+	waittest.Until(s.t, "the gates to open", func() bool { return s.send(s.nodes[0], http.MethodPost, "/gates/"+name, "", "") != "" })
 	s.awaitRuns(name, ".finished", append([]string{"polling-step"}, places...))
 	for _, place := range places {
 		if keys := s.files(name + "." + place + ".key-*"); keys != 1 {
 			s.t.Errorf("%s, %s: got %d idempotency keys, want 1", name, place, keys)
 		}
 		for op, want := range map[string]int{"ask": 1, "ask-state": 1, "ask-twice": 2, "tell": 1, "transact": 2, "start": 1, "signal": 1} {
-			entity, got := fmt.Sprintf("%s/%s/%s", name, place, op), 0
-			waittest.Until(s.t, "the effects of "+entity, func() bool {
-				got, _ = strconv.Atoi(s.send(s.nodes[0], http.MethodGet, "/effects?name="+entity, ""))
-				return got >= want
-			})
-			if got != want {
-				s.t.Errorf("%s: got %d effects, want %d", entity, got, want)
-			}
+			s.checkEffects(fmt.Sprintf("%s/%s/%s", name, place, op), want)
 		}
+	}
+}
+
+func (s payments) checkEffects(entity string, want int) {
+	s.t.Helper()
+	got := 0
+	waittest.Until(s.t, "the effects of "+entity, func() bool {
+		got, _ = strconv.Atoi(s.send(s.nodes[0], http.MethodGet, "/effects?name="+url.QueryEscape(entity), "", ""))
+		return got >= want
+	})
+	if got != want {
+		s.t.Errorf("%s: got %d effects, want %d", entity, got, want)
 	}
 }

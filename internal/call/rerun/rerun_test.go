@@ -8,6 +8,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/internal/call/rerun"
 	"github.com/holdfast-go/holdfast/internal/call/scope"
+	"github.com/holdfast-go/holdfast/internal/testkit/goldentest"
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/sharding"
@@ -66,4 +67,10 @@ func TestFallbackAfterFailure(t *testing.T) {
 			t.Errorf("%s: got %v after %d commands, want the fallback only after a final failure", code, err, len(next.ids))
 		}
 	}
+}
+
+// Providers store the key, so it must not depend on the version of Go.
+func TestGoldenKey(t *testing.T) {
+	const text = goldentest.Text
+	goldentest.Check(t, rerun.Key(text, text), "e230ee5e45e9f378a34c8db1248f6b90")
 }

@@ -1,7 +1,6 @@
 package jsondiff
 
 import (
-	"encoding"
 	"encoding/json"
 	"reflect"
 	"strconv"
@@ -111,16 +110,24 @@ func emptyText(v reflect.Value) string {
 
 // keyName returns the member name that encoding/json uses for a map key.
 func keyName(key reflect.Value) string {
-	switch m, ok := reflect.TypeAssert[encoding.TextMarshaler](key); {
+	switch {
 	case key.Kind() == reflect.String:
 		return key.String()
-	case ok:
-		text, _ := m.MarshalText() // it succeeded when the map was encoded
-		return string(text)
+	case jsontype.WritesText(key.Type()):
 	case key.CanInt():
 		return strconv.FormatInt(key.Int(), 10)
+	case key.CanUint():
+		return strconv.FormatUint(key.Uint(), 10)
 	}
-	return strconv.FormatUint(key.Uint(), 10)
+
+	// The names of other keys depend on the version of Go, so ask the encoder.
+	single := reflect.MakeMap(reflect.MapOf(key.Type(), reflect.TypeFor[bool]()))
+	single.SetMapIndex(key, reflect.ValueOf(true))
+	text, _ := json.Marshal(single.Interface()) // it succeeded when the whole map was encoded
+	if v, ok := parse(text); ok && len(v.members) == 1 {
+		return v.members[0].name
+	}
+	return ""
 }
 
 // add appends a member whose value is given as JSON text.

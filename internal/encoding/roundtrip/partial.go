@@ -76,7 +76,7 @@ func decodesByDefault(typ reflect.Type) (ok bool) {
 func isKey(typ reflect.Type) bool {
 	zero := reflect.Zero(typ)
 	return typ.Kind() == reflect.String || zero.CanInt() || zero.CanUint() ||
-		(typ.Implements(reflect.TypeFor[encoding.TextMarshaler]()) && jsontype.Implements[encoding.TextUnmarshaler](typ))
+		(jsontype.WritesText(typ) && jsontype.Implements[encoding.TextUnmarshaler](typ))
 }
 
 // lostField describes an exported field of the struct typ that is not among the members

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"unicode"
+
+	"github.com/holdfast-go/holdfast/internal/encoding/unicode15"
 )
 
 const (
@@ -29,12 +31,13 @@ var flags = strings.NewReplacer( //nolint:gochecknoglobals // a constant
 // Unseen returns the first character of a name that a reader would not see, such as a
 // control character or one that turns the direction of writing: two names that differ in it
 // look alike. Joiners that belong to emoji (👩‍👩‍👧) or to the letters around them
-// (Persian, Indic scripts) are part of the name.
+// (Persian, Indic scripts) are part of the name. The result does not depend on the version of Go, so that all nodes
+// accept the same IDs.
 func Unseen(name string) (r rune, found bool) {
 	text := []rune(flags.Replace(name))
 	for i, r := range text {
 		switch {
-		case unicode.IsPrint(r):
+		case isPrintable(r):
 		case (r == joiner || r == nonJoiner) && i > 0 && i+1 < len(text) && isValidJoiner(r, lastBaseRune(text[:i]), text[i+1]):
 		default:
 			return r, true
@@ -43,10 +46,18 @@ func Unseen(name string) (r rune, found bool) {
 	return 0, false
 }
 
+// isPrintable reports whether r is printable in Unicode 17.
+func isPrintable(r rune) bool {
+	if unicode15.Lacks(r) {
+		return isRecent(r)
+	}
+	return unicode.IsPrint(r)
+}
+
 // lastBaseRune returns the last rune that is not a combining mark or a modifier, such as a skin tone.
 func lastBaseRune(text []rune) rune {
 	for _, r := range slices.Backward(text) {
-		if !unicode.IsMark(r) && !unicode.Is(unicode.Sk, r) {
+		if unicode15.Lacks(r) || (!unicode.IsMark(r) && !unicode.Is(unicode.Sk, r)) {
 			return r
 		}
 	}
@@ -54,6 +65,9 @@ func lastBaseRune(text []rune) rune {
 }
 
 func isValidJoiner(j, left, right rune) bool {
+	if unicode15.Lacks(left) || unicode15.Lacks(right) { // its category and script depend on the toolchain
+		return true
+	}
 	if j == joiner && unicode.IsSymbol(left) && unicode.IsSymbol(right) {
 		return true
 	}

@@ -1,12 +1,16 @@
 package spelling_test
 
 import (
+	"crypto/sha256"
 	"encoding/json"
+	"fmt"
 	"strings"
 	"testing"
+	"unicode"
 	"unicode/utf8"
 
 	"github.com/holdfast-go/holdfast/internal/input/spelling"
+	"github.com/holdfast-go/holdfast/internal/testkit/goldentest"
 )
 
 func TestUnseenFindsOnlyInvisibleCharacters(t *testing.T) {
@@ -81,4 +85,23 @@ func TestMistypedWordIsRecognized(t *testing.T) {
 			t.Errorf("%q and %q: got %d, want %d", tt.a, tt.b, got, tt.want)
 		}
 	}
+}
+
+// All nodes must accept the same IDs, whichever version of Go has built them.
+func TestGoldenUnseen(t *testing.T) {
+	h := sha256.New()
+	for r := range unicode.MaxRune + 1 {
+		c := string(r)
+		if _, found := spelling.Unseen(c); found {
+			if unicode.IsPrint(r) && unicode.Version <= "17.0.0" {
+				t.Fatalf("%U is rejected, although it is printable", r)
+			}
+			continue
+		}
+
+		_, inEmoji := spelling.Unseen("👩" + c + "\u200d👩")
+		_, inArabic := spelling.Unseen("ب" + c + "\u200cب")
+		_, _ = fmt.Fprint(h, r, inEmoji, inArabic)
+	}
+	goldentest.Check(t, fmt.Sprintf("%.8x", h.Sum(nil)), "7b415151ae174b83")
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/bootstrap/discovery/static"
+	"github.com/holdfast-go/holdfast/internal/encoding/jsontype"
 	"github.com/holdfast-go/holdfast/internal/record/shapes"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal"
@@ -49,6 +50,30 @@ func TestSequencesOfReleases(t *testing.T) {
 			if err := w.try(step.cfg, nil); (step.exit >= 0 && holdfast.ExitCode(err) != step.exit) || (step.exit < 0 && err == nil) {
 				w.Errorf("release %d: got %v, want the exit code %d", i, err, step.exit)
 			}
+		}
+	})
+}
+
+// Go 1.26 ignores an unusual name in a tag, and Go 1.27 uses it. The startup check reports that as a renamed field.
+func TestTagThatGo127Accepts(t *testing.T) {
+	type (
+		asInGo126 struct{ Price int }
+		tagged    struct {
+			Price int `json:"price€"` //nolint:staticcheck // the unusual name is the subject
+		}
+	)
+	before, after := persistence.NewState[asInGo126]("item"), persistence.NewState[tagged]("item")
+	persistence.Query(before, "read", func(s asInGo126, _ int) (int, error) { return s.Price, nil })
+	persistence.Query(after, "read", func(s tagged, _ int) (int, error) { return s.Price, nil })
+	want := 0
+	if jsontype.V2 {
+		want = 13
+	}
+
+	inWorld(t, func(w *world) {
+		check(w.try(release(before), nil))
+		if err := w.try(release(after), nil); holdfast.ExitCode(err) != want {
+			w.Errorf("got %v, want the exit code %d", err, want)
 		}
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/internal/encoding/shape"
+	"github.com/holdfast-go/holdfast/internal/testkit/goldentest"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
 )
 
@@ -37,4 +38,10 @@ func TestConcurrentUpdates(t *testing.T) {
 	if r, err := Read(t.Context(), store, "account"); len(r.Services) != 0 || err != nil {
 		t.Errorf("got %v, %v; want no outdated record", r, err)
 	}
+}
+
+// The digest identifies the fields of an earlier release, so it must not depend on the version of Go.
+func TestGoldenDigest(t *testing.T) {
+	const text = goldentest.Text
+	goldentest.Check(t, digest([]string{text}), "PSaxE3-h")
 }

@@ -84,7 +84,7 @@ func TestReleaseCheck(t *testing.T) {
 		}
 	}
 
-	if want := "system compat histories race-all stores deploy ecs ecs-chaos memory chaos"; strings.Join(got, " ") != want {
+	if want := "toolchain-all system compat histories race-all stores deploy ecs ecs-chaos memory chaos"; strings.Join(got, " ") != want {
 		t.Errorf("got the steps %v, want %s", got, want)
 	}
 }

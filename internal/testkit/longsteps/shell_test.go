@@ -129,7 +129,7 @@ func parseTestFile(file string, text []byte) (testFile, error) {
 
 // builds reports whether f is compiled on the machines of CI with the given tags.
 func (f testFile) builds(tags ...string) bool {
-	tags = slices.Concat(tags, []string{"linux", "unix", "amd64"})
+	tags = slices.Concat(tags, []string{"linux", "unix", "amd64", "go1.27", "goexperiment.jsonv2"}) // see the step toolchain-all
 	return f.needs == nil || f.needs.Eval(func(tag string) bool { return slices.Contains(tags, tag) })
 }
 

@@ -83,8 +83,12 @@ func StartWith(fill func(s *Server) error, settings ...string) (_ *Server, err e
 	return s, s.Start()
 }
 
-// findBinaries returns the directory of the newest installed PostgreSQL.
+// findBinaries returns the directory of the newest installed PostgreSQL, unless HOLDFAST_TEST_POSTGRES_BIN selects another.
 func findBinaries() (string, error) {
+	if dir := os.Getenv("HOLDFAST_TEST_POSTGRES_BIN"); dir != "" {
+		return dir, nil
+	}
+
 	dirs, err := filepath.Glob("/usr/lib/postgresql/*/bin") // Debian's
 	if err != nil {
 		return "", err

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 	"unicode"
+	"unicode/utf8"
 
 	"golang.org/x/text/unicode/norm"
 
@@ -16,6 +17,7 @@ import (
 	"github.com/holdfast-go/holdfast/cmd/demo-chat/internal/room"
 	"github.com/holdfast-go/holdfast/cmd/demo-chat/internal/token"
 	"github.com/holdfast-go/holdfast/httpapi"
+	"github.com/holdfast-go/holdfast/internal/encoding/unicode15"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
@@ -121,10 +123,16 @@ func (g *Gateway) issueToken(name string) joinAnswer {
 // normalizeName normalizes a name for comparison. Keyboards may encode é as one code point or two, and produce
 // different kinds of spaces.
 func normalizeName(name string) string {
-	return strings.TrimSpace(norm.NFC.String(strings.Map(func(r rune) rune {
-		if unicode.Is(unicode.Zs, r) {
-			return ' '
+	var normalized, pending []byte
+	for _, r := range name {
+		switch {
+		case unicode15.Lacks(r): // its normal form depends on the version of Go
+			normalized, pending = utf8.AppendRune(append(normalized, norm.NFC.Bytes(pending)...), r), nil
+		case unicode.Is(unicode.Zs, r):
+			pending = append(pending, ' ')
+		default:
+			pending = utf8.AppendRune(pending, r)
 		}
-		return r
-	}, name)))
+	}
+	return strings.TrimSpace(string(append(normalized, norm.NFC.Bytes(pending)...)))
 }

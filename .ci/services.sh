@@ -1,9 +1,9 @@
 # Steps that start a store or an emulator for their tests. Sourced by .ci/run.
 
 # Tests the request log and erasure on PostgreSQL and DynamoDB, and runs both demos with only the permissions of their
-# task role.
+# task role. It also tests the column types of views on PostgreSQL.
 step_journals() {
-	with_postgresql go test -count=1 -tags postgres -run 'OnPostgreSQL$' ./internal/call/requestlog ./internal/nodetest/privacy
+	with_postgresql go test -count=1 -tags postgres -run 'OnPostgreSQL$' ./api ./internal/call/requestlog ./internal/nodetest/privacy
 	on_dynalite dynamodb_roles
 }
 

@@ -134,7 +134,7 @@ func (c *devFlags) check(in *invocation) error {
 
 // openData creates the data directory and locks it against other dev commands.
 func (c *devFlags) openData() (unlock func(), err error) {
-	if err := os.MkdirAll(string(c.Data), 0o750); err != nil {
+	if err := createDataDir(string(c.Data)); err != nil {
 		return nil, fmt.Errorf("cannot create the data directory: %w: choose another one with --data", err)
 	}
 	lock := flock.New(filepath.Join(string(c.Data), "dev.lock"))

@@ -19,10 +19,16 @@ const Screenshots = ".screenshots"
 // axe-core finds wrong with the page fails the test.
 func (t *Tab) Screenshot(name string) {
 	t.tb.Helper()
+	t.ScreenshotThirdParty(name)
+	t.checkAccessibility(name)
+}
+
+// ScreenshotThirdParty is like Screenshot for a page that another project maintains. It does not run axe-core.
+func (t *Tab) ScreenshotThirdParty(name string) {
+	t.tb.Helper()
 	if err := t.saveScreenshot(name); err != nil {
 		t.tb.Fatalf("browsertest: screenshot %s: %v", name, err)
 	}
-	t.checkAccessibility(name)
 }
 
 func (t *Tab) saveScreenshot(name string) error {

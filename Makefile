@@ -60,9 +60,11 @@ deploy: ## deploy the bank on AWS, as deploy/ecs/up does: make deploy PARAMETERS
 browser: need-go ## test the pages in a headless Chromium, which it installs or asks for; screenshots into .screenshots
 	@.ci/run browser
 
-picture: need-go ## update the README's screenshot
+picture: need-go ## update the screenshots of the README and the tutorial
 	go test -count=1 -tags browser -run '^TestDashboardReportsKilledNode$$' ./cmd/demo-bank
 	cp .screenshots/dashboard-kill.png docs/dashboard.png
+	go test -count=1 -tags browser -run '^TestTutorialBankInBrowser$$' ./docs
+	cp .screenshots/api-page.png docs/tutorial/api-page.png
 
 observability: need-go ## check dashboard and alerts with promtool
 	@.ci/run observability

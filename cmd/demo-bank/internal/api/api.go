@@ -10,8 +10,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/swaggest/swgui/v5emb"
-
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/api"
 	"github.com/holdfast-go/holdfast/cmd/demo-bank/internal/bank"
@@ -167,7 +165,6 @@ func (s *server) routes(n *holdfast.Node) http.Handler {
 	m.HandleFunc("GET /commit-hash", textHandler(s.cfg.Commit))
 	m.HandleFunc("GET /nodes", s.listNodes)
 	m.HandleFunc("GET /openapi.json", openAPI)
-	m.Handle("GET /docs/", v5emb.New("Holdfast Bank", "/openapi.json", "/docs/"))
 	page.Routes(m.ServeMux, s.cfg.Peers)
 	return s.withCommonHeaders(m)
 }

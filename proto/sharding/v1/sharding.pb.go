@@ -601,7 +601,9 @@ type Transfer_Entity struct {
 	State []byte `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
 	// Sum ties the state to its entity and assignment: the first 16 bytes of a
 	// SHA-256.
-	Sum           []byte `protobuf:"bytes,3,opt,name=sum,proto3" json:"sum,omitempty"`
+	Sum []byte `protobuf:"bytes,3,opt,name=sum,proto3" json:"sum,omitempty"`
+	// The pending timers, the earliest first. The sum does not cover them.
+	Timers        []*Transfer_Timer `protobuf:"bytes,4,rep,name=timers,proto3" json:"timers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -657,6 +659,101 @@ func (x *Transfer_Entity) GetSum() []byte {
 	return nil
 }
 
+func (x *Transfer_Entity) GetTimers() []*Transfer_Timer {
+	if x != nil {
+		return x.Timers
+	}
+	return nil
+}
+
+type Transfer_Timer struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Name    string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Method  string                 `protobuf:"bytes,2,opt,name=method,proto3" json:"method,omitempty"`
+	Request []byte                 `protobuf:"bytes,3,opt,name=request,proto3" json:"request,omitempty"`
+	// The time until the timer fires, when this message was encoded. It is
+	// negative if the timer was overdue.
+	LeftNanos int64 `protobuf:"varint,4,opt,name=left_nanos,json=leftNanos,proto3" json:"left_nanos,omitempty"`
+	// Zero unless the timer repeats.
+	PeriodNanos int64 `protobuf:"varint,5,opt,name=period_nanos,json=periodNanos,proto3" json:"period_nanos,omitempty"`
+	// The timer whose call has started this one, if any.
+	StartedBy     string `protobuf:"bytes,6,opt,name=started_by,json=startedBy,proto3" json:"started_by,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Transfer_Timer) Reset() {
+	*x = Transfer_Timer{}
+	mi := &file_proto_sharding_v1_sharding_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Transfer_Timer) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Transfer_Timer) ProtoMessage() {}
+
+func (x *Transfer_Timer) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_sharding_v1_sharding_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Transfer_Timer.ProtoReflect.Descriptor instead.
+func (*Transfer_Timer) Descriptor() ([]byte, []int) {
+	return file_proto_sharding_v1_sharding_proto_rawDescGZIP(), []int{2, 1}
+}
+
+func (x *Transfer_Timer) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Transfer_Timer) GetMethod() string {
+	if x != nil {
+		return x.Method
+	}
+	return ""
+}
+
+func (x *Transfer_Timer) GetRequest() []byte {
+	if x != nil {
+		return x.Request
+	}
+	return nil
+}
+
+func (x *Transfer_Timer) GetLeftNanos() int64 {
+	if x != nil {
+		return x.LeftNanos
+	}
+	return 0
+}
+
+func (x *Transfer_Timer) GetPeriodNanos() int64 {
+	if x != nil {
+		return x.PeriodNanos
+	}
+	return 0
+}
+
+func (x *Transfer_Timer) GetStartedBy() string {
+	if x != nil {
+		return x.StartedBy
+	}
+	return ""
+}
+
 var File_proto_sharding_v1_sharding_proto protoreflect.FileDescriptor
 
 const file_proto_sharding_v1_sharding_proto_rawDesc = "" +
@@ -697,13 +794,23 @@ const file_proto_sharding_v1_sharding_proto_rawDesc = "" +
 	"\acallers\x18\x01 \x03(\v2$.holdfast.sharding.v1.Callers.CallerR\acallers\x1a.\n" +
 	"\x06Caller\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\x06R\x03run\x12\x12\n" +
-	"\x04name\x18\x02 \x01(\tR\x04name\"\x8f\x01\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\"\xfe\x02\n" +
 	"\bTransfer\x12A\n" +
-	"\bentities\x18\x01 \x03(\v2%.holdfast.sharding.v1.Transfer.EntityR\bentities\x1a@\n" +
+	"\bentities\x18\x01 \x03(\v2%.holdfast.sharding.v1.Transfer.EntityR\bentities\x1a~\n" +
 	"\x06Entity\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\fR\x05state\x12\x10\n" +
-	"\x03sum\x18\x03 \x01(\fR\x03sum\"\xcf\x02\n" +
+	"\x03sum\x18\x03 \x01(\fR\x03sum\x12<\n" +
+	"\x06timers\x18\x04 \x03(\v2$.holdfast.sharding.v1.Transfer.TimerR\x06timers\x1a\xae\x01\n" +
+	"\x05Timer\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
+	"\x06method\x18\x02 \x01(\tR\x06method\x12\x18\n" +
+	"\arequest\x18\x03 \x01(\fR\arequest\x12\x1d\n" +
+	"\n" +
+	"left_nanos\x18\x04 \x01(\x03R\tleftNanos\x12!\n" +
+	"\fperiod_nanos\x18\x05 \x01(\x03R\vperiodNanos\x12\x1d\n" +
+	"\n" +
+	"started_by\x18\x06 \x01(\tR\tstartedBy\"\xcf\x02\n" +
 	"\x05Reply\x12:\n" +
 	"\x06status\x18\x01 \x01(\x0e2\".holdfast.sharding.v1.Reply.StatusR\x06status\x12\x18\n" +
 	"\apayload\x18\x02 \x01(\fR\apayload\x12\x12\n" +
@@ -736,7 +843,7 @@ func file_proto_sharding_v1_sharding_proto_rawDescGZIP() []byte {
 }
 
 var file_proto_sharding_v1_sharding_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_proto_sharding_v1_sharding_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
+var file_proto_sharding_v1_sharding_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_proto_sharding_v1_sharding_proto_goTypes = []any{
 	(Request_Kind)(0),       // 0: holdfast.sharding.v1.Request.Kind
 	(Reply_Status)(0),       // 1: holdfast.sharding.v1.Reply.Status
@@ -746,6 +853,7 @@ var file_proto_sharding_v1_sharding_proto_goTypes = []any{
 	(*Reply)(nil),           // 5: holdfast.sharding.v1.Reply
 	(*Callers_Caller)(nil),  // 6: holdfast.sharding.v1.Callers.Caller
 	(*Transfer_Entity)(nil), // 7: holdfast.sharding.v1.Transfer.Entity
+	(*Transfer_Timer)(nil),  // 8: holdfast.sharding.v1.Transfer.Timer
 }
 var file_proto_sharding_v1_sharding_proto_depIdxs = []int32{
 	0, // 0: holdfast.sharding.v1.Request.kind:type_name -> holdfast.sharding.v1.Request.Kind
@@ -753,11 +861,12 @@ var file_proto_sharding_v1_sharding_proto_depIdxs = []int32{
 	6, // 2: holdfast.sharding.v1.Callers.callers:type_name -> holdfast.sharding.v1.Callers.Caller
 	7, // 3: holdfast.sharding.v1.Transfer.entities:type_name -> holdfast.sharding.v1.Transfer.Entity
 	1, // 4: holdfast.sharding.v1.Reply.status:type_name -> holdfast.sharding.v1.Reply.Status
-	5, // [5:5] is the sub-list for method output_type
-	5, // [5:5] is the sub-list for method input_type
-	5, // [5:5] is the sub-list for extension type_name
-	5, // [5:5] is the sub-list for extension extendee
-	0, // [0:5] is the sub-list for field type_name
+	8, // 5: holdfast.sharding.v1.Transfer.Entity.timers:type_name -> holdfast.sharding.v1.Transfer.Timer
+	6, // [6:6] is the sub-list for method output_type
+	6, // [6:6] is the sub-list for method input_type
+	6, // [6:6] is the sub-list for extension type_name
+	6, // [6:6] is the sub-list for extension extendee
+	0, // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_proto_sharding_v1_sharding_proto_init() }
@@ -771,7 +880,7 @@ func file_proto_sharding_v1_sharding_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_sharding_v1_sharding_proto_rawDesc), len(file_proto_sharding_v1_sharding_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   6,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -3,8 +3,11 @@ package wire
 import (
 	"bytes"
 	"fmt"
+	"reflect"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -195,7 +198,44 @@ func TestHandWrittenTransfersReadLikeGeneratedOnes(t *testing.T) {
 	}
 }
 
+var testTimers = []Timer{
+	{Name: "overdue", Method: "m", Left: -time.Second},
+	{Name: "tick", Method: "poll", Request: []byte("{}"), Left: time.Second, Period: time.Minute, StartedBy: "first"},
+}
+
+func TestHandWrittenTimersReadLikeGeneratedOnes(t *testing.T) {
+	var sum [TransferSum]byte
+	want := &shardingv1.Transfer_Entity{Id: "a", Sum: sum[:], Timers: []*shardingv1.Transfer_Timer{
+		{Name: "overdue", Method: "m", LeftNanos: -1e9},
+		{Name: "tick", Method: "poll", Request: []byte("{}"), LeftNanos: 1e9, PeriodNanos: 60e9, StartedBy: "first"},
+	}}
+	b := AppendTransferEntity(nil, "a", nil, sum, testTimers...)
+	b = generated(t, b, &shardingv1.Transfer{Entities: []*shardingv1.Transfer_Entity{want}})
+
+	got, err := DecodeTransfer(b)
+	clear(b) // timers must not refer to the message
+	if err != nil || len(got) != 1 || !reflect.DeepEqual(got[0].Timers, testTimers) {
+		t.Errorf("got %+v, %v, want the timers %+v", got, err, testTimers)
+	}
+}
+
+func TestInvalidTimersAreRejected(t *testing.T) {
+	for want, timers := range map[string][]Timer{
+		"more than 32 timers": slices.Repeat(testTimers[:1], maxTimers+1),
+		"timer has":           {{Name: strings.Repeat("x", maxName+1)}},
+		"method is not":       {{Method: "\xff"}},
+		"is negative":         {{Name: "t", Period: -1}},
+		"no name":             {{Method: "m"}},
+	} {
+		_, err := DecodeTransfer(AppendTransferEntity(nil, "a", nil, [TransferSum]byte{}, timers...))
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want an error that mentions %q", err, want)
+		}
+	}
+}
+
 func FuzzDecodeTransfer(f *testing.F) {
+	f.Add(AppendTransferEntity(nil, "a", []byte("x"), [TransferSum]byte{}, testTimers...))
 	f.Add(AppendTransferEntity(AppendTransferEntity(nil, "a", []byte("x"), [TransferSum]byte{1}), "b", nil, [TransferSum]byte{}))
 	f.Add([]byte{10, 255})
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -205,7 +245,7 @@ func FuzzDecodeTransfer(f *testing.F) {
 		}
 		var out []byte
 		for _, e := range entities {
-			out = AppendTransferEntity(out, string(e.ID), e.State, [TransferSum]byte(e.Sum))
+			out = AppendTransferEntity(out, string(e.ID), e.State, [TransferSum]byte(e.Sum), e.Timers...)
 		}
 
 		again, err := DecodeTransfer(out)
@@ -213,7 +253,7 @@ func FuzzDecodeTransfer(f *testing.F) {
 			t.Fatalf("got %d entities, %v after a round trip, want %d", len(again), err, len(entities))
 		}
 		for i, e := range again {
-			if !bytes.Equal(e.ID, entities[i].ID) || !bytes.Equal(e.State, entities[i].State) || !bytes.Equal(e.Sum, entities[i].Sum) {
+			if fmt.Sprintf("%+v", e) != fmt.Sprintf("%+v", entities[i]) { // an empty slice becomes nil
 				t.Errorf("got %+v after a round trip, want %+v", e, entities[i])
 			}
 		}

@@ -35,5 +35,5 @@ func BindMemory(e sharding.Entity, store journal.Journal, o BindOptions) shardin
 	}
 	c.Memory = remembered.New(c.Name, c.WithDefaults().Shards, store, o.WithDefaults().Logger)
 	bound, _ := e.(boundEntity)
-	return boundEntity{&c, bound.typ}
+	return boundEntity{def: &c, typ: bound.typ}
 }

@@ -130,3 +130,31 @@ func ExampleStartTimer() {
 	}, sessions)
 	// Output: expired: anna
 }
+
+// A cart sends a mail once it has been left alone for a while. In a cluster, the timer follows the
+// cart to its next owner, so an update neither loses nor repeats the mail.
+func ExampleType_transferTimers() {
+	carts := sharding.NewType[[]string]("cart")
+	carts.Handoff = sharding.HandoffTransfer
+	carts.TransferTimers = true
+
+	mails := make(chan string, 1)
+	remind := sharding.Query(carts, "remind", func(items []string, user string) (struct{}, error) {
+		mails <- fmt.Sprint(user, ", your cart still has ", items)
+		return struct{}{}, nil
+	})
+	add := sharding.HandleContext(carts, "add", func(ctx context.Context, id string, items *[]string, item string) (int, error) {
+		*items = append(*items, item)
+		timer := sharding.Timer{Name: "abandoned", After: 10 * time.Millisecond, Method: remind.Name(), Request: id}
+		return len(*items), sharding.StartTimer(ctx, timer)
+	})
+
+	withNode(func(ctx context.Context, node *holdfast.Node) {
+		if _, err := add.Ask(ctx, node, "anna", "tea"); err != nil {
+			fmt.Println(err)
+			return
+		}
+		fmt.Println(<-mails)
+	}, carts)
+	// Output: anna, your cart still has [tea]
+}

@@ -1,3 +1,3 @@
-// Package moves tests how planned moves of shards affect handlers, backlogs and remembered entities. Its clusters run in
-// virtual time.
+// Package moves tests how planned moves of shards affect handlers, backlogs, timers and remembered entities. Its
+// clusters run in virtual time.
 package moves

@@ -171,8 +171,11 @@ func (s *service) addDesks() {
 
 func (s *service) addClocks() {
 	clocks := sharding.NewType[int]("clock")
+	clocks.Handoff, clocks.TransferTimers = sharding.HandoffTransfer, true
 	s.wind = sharding.HandleContext(clocks, "wind", func(ctx context.Context, id string, _ *int, _ int) (int, error) {
 		switch {
+		case kindOf(id) == "timer" && strings.HasSuffix(id, "move"):
+			return 0, sharding.StartTimer(ctx, sharding.Timer{Name: "tick", After: time.Minute, Method: "tick", Request: 0})
 		case kindOf(id) == "timer":
 			return 0, sharding.StartTimer(ctx, sharding.Timer{Name: "tick", After: time.Millisecond, Method: "tick", Request: 0})
 		case kindOf(id) == "stop" && !strings.HasSuffix(id, "drain"):

@@ -110,7 +110,8 @@ func buildGenerator(t *testing.T, checkout string) generator {
 // run runs one program. It has few shards, so that its entities often share one.
 func (g generator) run(t *testing.T, seed int) (o programOutcome) {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), string(g), "-test.cpu=1", "-report", "-shards=0", fmt.Sprint("-seeds=", seed))
+	cmd := exec.CommandContext(t.Context(), string(g), "-test.cpu=1", "-test.run=^TestPlannedChanges$",
+		"-report", "-shards=0", fmt.Sprint("-seeds=", seed))
 	out, err := cmd.CombinedOutput() // a failed run is reported as a difference
 	for line := range bytes.Lines(out) {
 		if json.Unmarshal(line, &o) == nil {

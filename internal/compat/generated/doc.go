@@ -15,7 +15,7 @@
 //	steady             It has happened on a single node, without the change.
 //	backlog            The message and its queue take more than 4 s even without the change.
 //	deferred           The reply was deferred with Later, and the call has no command ID.
-//	timers-stay        The entity does not restart its timers in OnStart.
+//	timers-stay        The entity neither transfers its timers nor restarts them in OnStart.
 //	sender-moved       One entity or daemon has sent the messages from two nodes.
 //	sender-exited      The node that sent the tell has stopped.
 //	handler-ran-again  The sending handler was retried.

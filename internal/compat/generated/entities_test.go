@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"strconv"
 	"time"
@@ -116,6 +117,9 @@ func declareDurable[E any](w *world, t *persistence.Type[state, E], settings sha
 func (w *world) declareInMemory(typ int, settings sharding.Settings) entityType {
 	t := sharding.NewType[state](typeName(typ))
 	t.Settings = settings
+	if w.transfersTimers(typ) {
+		reflect.ValueOf(t).Elem().FieldByName("TransferTimers").SetBool(true)
+	}
 	addressOf := func(id string) address {
 		index, _ := strconv.Atoi(id[1:])
 		return address{typ, index}

@@ -14,11 +14,12 @@ import (
 )
 
 var (
-	seeds   = flag.String("seeds", "1-20", "the seeds to run, such as 1-100,250")
-	shards  = flag.Int("shards", 1000, "the number of shards of each type, or 0 for a small, generated number")
-	without = flag.String("without", "", "features to leave out, separated by commas")
-	explain = flag.Bool("explain", false, "print each difference, and the nodes' warnings")
-	report  = flag.Bool("report", false, "print each program's differences as JSON instead of checking them")
+	seeds         = flag.String("seeds", "1-20", "the seeds to run, such as 1-100,250")
+	shards        = flag.Int("shards", 1000, "the number of shards of each type, or 0 for a small, generated number")
+	without       = flag.String("without", "", "features to leave out, separated by commas")
+	explain       = flag.Bool("explain", false, "print each difference, and the nodes' warnings")
+	timerPrograms = flag.Uint64("timer-programs", 20, "the number of programs in TestTimersInPlannedChanges")
+	report        = flag.Bool("report", false, "print each program's differences as JSON instead of checking them")
 )
 
 // A planned change affects a program only in the documented ways.
@@ -31,10 +32,39 @@ func TestPlannedChanges(t *testing.T) {
 		}
 
 		for seed := first; seed <= max(first, last); seed++ {
-			p := generate(seed, strings.Split(*without, ","))
+			p := generate(seed, strings.Split(*without, ","), false)
 			p.shards = cmp.Or(*shards, p.shards)
 			checkProgram(t, p)
 		}
+	}
+}
+
+// With TransferTimers, each timer fires exactly once and never early. No exception applies.
+func TestTimersInPlannedChanges(t *testing.T) {
+	defer debug.SetGCPercent(debug.SetGCPercent(400))
+	timers := 0
+	for i := range *timerPrograms {
+		p := generate(i+1, []string{"rearm"}, true)
+		p.shards = cmp.Or(*shards, p.shards)
+		t.Run(fmt.Sprint(p.seed), func(t *testing.T) {
+			w := run(t, p, true)
+			for _, m := range p.messages {
+				got := w.traces[m.n]
+				if m.how != "timer" || got.order == 0 || !p.transfersTimers(m.to.typ) {
+					continue
+				}
+
+				timers++
+				if got.starts != 1 || got.handlerErr != nil || got.started < got.sent {
+					t.Errorf("%v: got timer %d of %v %v, want one run when it is due", p, m.n, m.to, got)
+				}
+			}
+		})
+	}
+
+	t.Logf("checked %d timers", timers)
+	if timers == 0 {
+		t.Error("no program has started a timer")
 	}
 }
 

@@ -107,7 +107,7 @@ func (w *world) differences(steady *world) map[string]int {
 // findCause returns the documented exception that covers a failed or lost message.
 func (w *world) findCause(steady *world, m *message) string {
 	switch t := w.traces[m.n]; {
-	case m.how == "timer" && !w.rearms(m.to.typ):
+	case m.how == "timer" && !w.rearms(m.to.typ) && !w.transfersTimers(m.to.typ):
 		return "timers-stay"
 	case w.kinds[m.to.typ] == "drop" && t.starts == 0 && (t.err == nil || sharding.CodeOf(t.err) == sharding.Dropped):
 		return "policy"

@@ -6,9 +6,12 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/holdfast-go/holdfast/sharding"
 )
 
 const (
@@ -81,7 +84,8 @@ func pick[T any](r *rand.Rand, from ...T) T { return from[r.IntN(len(from))] }
 
 func isDurable(kind string) bool { return kind == "events" || kind == "state" }
 
-func generate(seed uint64, without []string) *program {
+// generate returns the program of a seed. If movesTimers is set, its first type always has timers and transfers them.
+func generate(seed uint64, without []string, movesTimers bool) *program {
 	r := rand.New(rand.NewPCG(seed, 0))
 	p := &program{seed: seed, rnd: r, has: map[string]bool{}, freeAt: map[address]time.Duration{}}
 	for _, f := range allFeatures {
@@ -95,6 +99,14 @@ func generate(seed uint64, without []string) *program {
 	}
 	for range 1 + r.IntN(3) {
 		p.kinds = append(p.kinds, pick(r, allKinds...))
+	}
+
+	// This feature uses no random number, so that the seeds of known regressions keep their programs.
+	if movesTimers || (seed%2 == 1 && p.has["timers"] && !slices.Contains(without, "transfer-timers")) {
+		p.has["timers"], p.has["transfer-timers"] = true, true
+	}
+	if movesTimers {
+		p.kinds[0] = "transfer"
 	}
 
 	p.shards = pick(r, 30, 100)
@@ -285,3 +297,9 @@ func (p *program) number(m *message) {
 
 // rearms reports whether the type keeps the deadlines of its timers in its state, and starts them again in OnStart.
 func (p *program) rearms(typ int) bool { return p.has["rearm"] && p.kinds[typ] == "transfer" }
+
+// transfersTimers reports whether the type sets TransferTimers, which older releases do not have.
+func (p *program) transfersTimers(typ int) bool {
+	_, supported := reflect.TypeFor[sharding.Type[state]]().FieldByName("TransferTimers")
+	return supported && p.has["transfer-timers"] && p.kinds[typ] == "transfer"
+}

@@ -2,6 +2,8 @@ package jsondiff
 
 import (
 	"cmp"
+	"encoding"
+	"encoding/json"
 	"reflect"
 	"slices"
 	"strings"
@@ -30,7 +32,12 @@ var digestStructs sync.Map //nolint:gochecknoglobals // a cache of properties of
 // fields at the same depth wins, any tag is a valid name, and unexported embedded structs with a name are
 // skipped. The only consequence is that zero values in such fields are recognized without their type.
 func digestFields(typ reflect.Type) fields {
-	return cachedFields(&digestStructs, typ, jsontype.EncodesItself, func(typ reflect.Type) fields { return fields(nil).addForDigest(typ, nil) })
+	return cachedFields(&digestStructs, typ, isOpaqueInDigest, func(typ reflect.Type) fields { return fields(nil).addForDigest(typ, nil) })
+}
+
+// isOpaqueInDigest is like jsontype.EncodesItself, but ignores the methods that only some versions of Go call.
+func isOpaqueInDigest(typ reflect.Type) bool {
+	return jsontype.Implements[json.Marshaler](typ) || jsontype.Implements[encoding.TextMarshaler](typ)
 }
 
 // maxEmbedded limits the depth of addForDigest, because types can embed themselves.

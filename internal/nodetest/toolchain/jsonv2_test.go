@@ -8,6 +8,8 @@ import (
 	"reflect"
 	"testing"
 
+	"github.com/holdfast-go/holdfast/internal/encoding/codec"
+	"github.com/holdfast-go/holdfast/internal/encoding/jsondiff"
 	"github.com/holdfast-go/holdfast/internal/encoding/roundtrip"
 )
 
@@ -31,6 +33,23 @@ func (u *unreadable) UnmarshalJSONFrom(d *jsontext.Decoder) error {
 func TestStreamingMarshalers(t *testing.T) {
 	checkStored(t, money{5}, true)
 	checkStored(t, unreadable{5}, false)
+}
+
+type stock struct{ Counts map[string]int }
+
+func (s stock) MarshalJSONTo(e *jsontext.Encoder) error {
+	type plain stock
+	return json.MarshalEncode(e, plain(s))
+}
+
+// Histories have digests of requests from Go 1.26 and release 12, which both ignore MarshalJSONTo.
+func TestStreamingMarshalerKeepsDigest(t *testing.T) {
+	const text = `{"Counts":{"a":0,"b":1}}`
+	request := stock{map[string]int{"a": 0, "b": 1}}
+
+	if got := jsondiff.WithoutEmptyFields([]byte(text), request, codec.MarshalValue); string(got) != text {
+		t.Errorf("got %s, want %s", got, text)
+	}
 }
 
 // label is written as a string, which cannot be read into a struct.

@@ -180,6 +180,8 @@ func checkPortableColumns(t *testing.T, db *sql.DB) {
 	// JSON.
 	const objects, doc = `SELECT doc AS v FROM invoice WHERE n <> 2 ORDER BY n`, `{"cc":["a"],"to":"ann"}`
 	checkRows[json.RawMessage](t, db, `SELECT doc FROM invoice ORDER BY n`, `[`+doc+`,7,null]`)
+	checkRows[json.RawMessage](t, db, `SELECT 1234567.5`, `[1234567.5]`)
+	checkRows[*struct{ City string }](t, db, `SELECT 'null'`, `[null]`) // the JSON of a nil pointer
 	checkRows[map[string]any](t, db, objects, `[`+doc+`,null]`)
 	checkRows[fieldOf[*struct{ To string }]](t, db, objects, `[{"v":{"To":"ann"}},{"v":null}]`)
 	checkRows[fieldOf[*bytesScanner]](t, db, objects, `[{"v":{"To":"ann"}},{"v":null}]`)

@@ -248,6 +248,40 @@ func TestAfterCallForStepOfProxy(t *testing.T) {
 	})
 }
 
+// During an update, the node of a transaction's first entity may lack the method or the type of a later step.
+func TestAfterCallForUnknownStep(t *testing.T) {
+	fees := persistence.NewState[int]("fee")
+	charge := persistence.Update(fees, "charge", func(_, n int) (int, error) { return n, nil }, func(n int) int { return n })
+	oldLoans := persistence.NewState[time.Time]("loan")
+	persistence.Query(oldLoans, "due", func(due time.Time, _ int) (time.Time, error) { return due, nil })
+
+	for name, known := range map[string][]sharding.Entity{
+		"method": {accounts, sharding.Proxy(oldLoans)},
+		"type":   {accounts},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var steps atomic.Int32
+			holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 2, Configure: func(node int, c *holdfast.Config) {
+				c.Entities = []sharding.Entity{sharding.Proxy(accounts), fees, loans}
+				if node == 0 {
+					c.Entities = append([]sharding.Entity{sharding.Proxy(fees)}, known...)
+				}
+				c.AfterCall = func(_ context.Context, c sharding.FinishedCall) {
+					if c.Type == "loan" && c.ID == "l" && c.Method == "lend" && c.Request == nil && c.Err == nil {
+						steps.Add(1)
+					}
+				}
+			}}, func(c *holdfasttest.Cluster) {
+				err := persistence.Transact(c.Context(), c.Node(1),
+					add.On("a", 1, nil), charge.On("f", 1, nil), lend.On("l", 0, nil))
+				if err != nil || steps.Load() != 1 {
+					c.Errorf("got %d reports of the last step, %v, want 1", steps.Load(), err)
+				}
+			})
+		})
+	}
+}
+
 func TestAfterCallForTypeWithOwnStore(t *testing.T) {
 	var calls atomic.Int32
 	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 1, Configure: func(_ int, c *holdfast.Config) {

@@ -304,3 +304,31 @@ func TestTimersOfRememberedEntities(t *testing.T) {
 		r.want(c, "a", "b")
 	})
 }
+
+// Timers must not restart a remembered entity whose OnStart has asked to be forgotten.
+func TestForgottenEntityLosesMovedTimers(t *testing.T) {
+	r := newRings()
+	k := newClocks(r, "ring")
+	k.Remember = true
+	var rejections atomic.Int32
+	sharding.OnStart(k.Type, func(ctx context.Context, _ string, due *time.Time) error {
+		if due.IsZero() {
+			return nil
+		}
+		rejections.Add(1)
+		return errors.Join(sharding.Passivate(ctx), sharding.Reject("removed"))
+	})
+
+	k.run(t, []alarm{{Name: "a", After: time.Minute}}, func(c *holdfasttest.Cluster, _ time.Time) {
+		replaceNodes(c)
+		time.Sleep(10 * time.Second)
+		before := rejections.Load()
+
+		replaceNodes(c)
+		time.Sleep(time.Minute)
+		if got := rejections.Load(); before < clockCount || got != before {
+			c.Errorf("got %d rejected starts and then %d more, want at least %d and none", before, got-before, clockCount)
+		}
+		r.want(c)
+	})
+}

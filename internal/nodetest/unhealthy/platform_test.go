@@ -2,7 +2,6 @@ package unhealthy
 
 import (
 	"context"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -24,16 +23,23 @@ func (p *countingPlatform) Stopped(context.Context, []member.Node) ([]member.Nod
 // ECS allows an account a burst of 100 requests, and 20 per second after that.
 func TestCrashesStayWithinPlatformRateLimit(t *testing.T) {
 	var platform countingPlatform
-	var started sync.Map
-	cfg := holdfasttest.Config{Nodes: 20, Configure: func(node int, c *holdfast.Config) {
+	var crashed atomic.Bool
+	cfg := holdfasttest.Config{Nodes: 20, Configure: func(_ int, c *holdfast.Config) {
 		c.Evidence = &platform
-		if _, replaces := started.LoadOrStore(node, true); replaces {
+		if crashed.Load() { // a replacement would prove the crash
 			time.Sleep(10 * time.Second)
 		}
 	}}
 
 	runHotel(t, cfg, func(h hotel) {
-		for _, i := range []int{17, 18, 19} {
+		for i := 15; i < 20; i++ { // passes their votes on, so that the quorum survives
+			h.Replace(i)
+		}
+		time.Sleep(settleTime)
+		platform.queries.Store(0)
+
+		crashed.Store(true)
+		for i := 15; i < 20; i++ {
 			h.Kill(i)
 		}
 		for second := range int64(11) {

@@ -13,6 +13,6 @@ import (
 type Evidence interface {
 	// Stopped returns the IDs of those nodes that have definitely stopped and will never
 	// run again. It must omit any node whose state it does not know. It must return when
-	// ctx is done.
+	// ctx is done, and must be safe for concurrent use.
 	Stopped(ctx context.Context, nodes []member.Node) ([]member.NodeID, error)
 }

@@ -8,6 +8,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/holdfast-go/holdfast/bootstrap/platform"
 	"github.com/holdfast-go/holdfast/cluster/member"
@@ -38,7 +39,7 @@ func Sign(pod platform.Pod, id member.NodeID) error {
 // unresponsive nodes. The service account needs permission to get pods.
 type Evidence struct {
 	client *kubeapi.Client
-	next   int // index of the node to ask about first, if there are more than mostAsked
+	next   atomic.Int64 // index of the node to ask about first, so that a limited or failed query is continued
 }
 
 // NewEvidence returns the evidence for the pods in the namespace of pod.
@@ -51,12 +52,13 @@ func NewEvidence(pod platform.Pod, logger *slog.Logger) (*Evidence, error) {
 }
 
 // Stopped returns the nodes whose container the kubelet reports as terminated. The
-// package comment explains why no other state counts.
+// package comment explains why no other state counts. It is safe for concurrent use.
 func (e *Evidence) Stopped(ctx context.Context, nodes []member.Node) ([]member.NodeID, error) {
 	var stopped []member.NodeID
-	for range min(len(nodes), mostAsked) {
-		e.next = (e.next + 1) % len(nodes)
-		id := nodes[e.next].ID
+	first := e.next.Load()
+	for i := range int64(min(len(nodes), mostAsked)) {
+		e.next.Add(1)
+		id := nodes[(first+i)%int64(len(nodes))].ID
 		name, ok := platform.PodName(id)
 		if !ok {
 			continue

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -138,6 +139,41 @@ func TestManySilentNodesAreAskedAboutInTurn(t *testing.T) {
 
 	if len(asked) != len(nodes) {
 		t.Errorf("got %d pods asked about in two queries, want all %d", len(asked), len(nodes))
+	}
+}
+
+// The failure detector and the roll call query the platform independently.
+func TestOverlappingQueriesSkipNoPod(t *testing.T) {
+	asked := make(chan string, 4)
+	resume := make(chan struct{})
+	e, err := NewEvidence(Pod{ServiceAccount: kubetest.InPod(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		asked <- filepath.Base(r.URL.Path)
+		<-resume
+		http.NotFound(w, r)
+	}))}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	var queries sync.WaitGroup
+	var got []string
+	for _, nodes := range [][]member.Node{{{ID: "a.1"}, {ID: "b.1"}, {ID: "c.1"}}, {{ID: "d.1"}}} {
+		queries.Go(func() {
+			if _, err := e.Stopped(t.Context(), nodes); err != nil {
+				t.Error(err)
+			}
+		})
+		got = append(got, <-asked)
+	}
+	close(resume)
+	queries.Wait()
+
+	for len(asked) > 0 {
+		got = append(got, <-asked)
+	}
+	slices.Sort(got)
+	if want := []string{"a", "b", "c", "d"}; !slices.Equal(got, want) {
+		t.Errorf("got requests for %v, want %v", got, want)
 	}
 }
 

@@ -11,6 +11,9 @@ const (
 	// absenteeInterval is the average time between two queries about absentees in the whole cluster. ECS allows an
 	// account 20 requests per second.
 	absenteeInterval = 100 * time.Millisecond
+	// minQuerying is the least number of members that are assumed to make queries, because absent ones may only be
+	// partitioned. It still allows one query for each round of roll calls that time out.
+	minQuerying = int(RollTimeout / absenteeInterval)
 	// absenteeTTL is how long a node stays an absentee after its last roll call. It is longer than any round.
 	absenteeTTL = 3 * RollTimeout
 )
@@ -36,20 +39,21 @@ func (a *Absentees) OnReply(n member.Node) {
 	a.nodes = slices.DeleteFunc(a.nodes, func(x absentee) bool { return x.node == n })
 }
 
-// OnMiss records that n has not replied. If a query of the platform is due, it returns all absent nodes. Every member
-// may make such queries, so their interval grows with the number of members.
+// OnMiss records that n has not replied. If a query of the platform is due, it returns all absent nodes. Every survivor
+// may make such queries, so their interval grows with the number of members that are not absent.
 func (a *Absentees) OnMiss(n member.Node, now time.Time, members int) (absent []member.Node) {
 	a.track(n, now).from = now
 	if now.Before(a.nextQuery) {
 		return nil
 	}
 
-	a.nextQuery = now.Add(time.Duration(members) * absenteeInterval)
 	for _, x := range a.nodes {
 		if !now.Before(x.from) {
 			absent = append(absent, x.node)
 		}
 	}
+	querying := max(members-len(absent), min(members, minQuerying))
+	a.nextQuery = now.Add(time.Duration(querying) * absenteeInterval)
 	return absent
 }
 

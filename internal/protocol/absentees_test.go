@@ -2,6 +2,7 @@ package protocol
 
 import (
 	"slices"
+	"strconv"
 	"testing"
 	"time"
 
@@ -37,18 +38,46 @@ func TestOneQueryCoversAllAbsentees(t *testing.T) {
 	miss("later failure", c, c)
 }
 
-// If all members query the platform, they make about ten queries per second together.
+// If all survivors query the platform, they make about ten queries per second together.
 func TestAbsenteeQueriesAreLimited(t *testing.T) {
-	for _, members := range []int{2, 20, 100} {
+	for _, survivors := range []int{10, 20, 100} {
 		var absentees Absentees
 		queries := 0
 		for at := time.Duration(0); at < time.Minute; at += troubleInterval {
-			if len(absentees.OnMiss(member.Node{ID: "a"}, time.Unix(1, 0).Add(at), members)) > 0 {
-				queries += members
+			if len(absentees.OnMiss(member.Node{ID: "a"}, time.Unix(1, 0).Add(at), survivors+1)) > 0 {
+				queries += survivors
 			}
 		}
 		if queries != 600 {
-			t.Errorf("%d members: got %d queries in a minute, want 600", members, queries)
+			t.Errorf("%d survivors: got %d queries in a minute, want 600", survivors, queries)
+		}
+	}
+}
+
+// The few survivors of a large cluster do not leave most of the rate limit to nodes that have vanished.
+func TestAbsenteeIntervalFollowsSurvivors(t *testing.T) {
+	for _, tt := range []struct {
+		members, lost int
+		want          time.Duration
+	}{
+		{3, 2, 300 * time.Millisecond},
+		{20, 3, 1700 * time.Millisecond},
+		{20, 19, time.Second},
+		{100, 80, 2 * time.Second},
+	} {
+		var a Absentees
+		var last member.Node
+		now := time.Now()
+		for i := range tt.lost {
+			last = member.Node{ID: member.NodeID(strconv.Itoa(i))}
+			a.OnCall(last, now.Add(-RollTimeout))
+		}
+		a.OnMiss(last, now, tt.members)
+
+		early := a.OnMiss(last, now.Add(tt.want-time.Millisecond), tt.members)
+		due := a.OnMiss(last, now.Add(tt.want), tt.members)
+		if len(early) != 0 || len(due) != tt.lost {
+			t.Errorf("%+v: got %d nodes before the interval and %d after it, want none and all", tt, len(early), len(due))
 		}
 	}
 }

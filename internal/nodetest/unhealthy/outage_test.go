@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast"
+	"github.com/holdfast-go/holdfast/cluster"
 	"github.com/holdfast-go/holdfast/holdfasttest"
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/wait"
@@ -186,4 +187,16 @@ func TestLastNodeExitsWithoutStore(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A survivor's own setting delays its exit, but only the claim row can let a minority continue.
+func TestRequireHalfOfCrashedNodeAppliesAfterOutage(t *testing.T) {
+	cfg := holdfasttest.Config{Nodes: 3, Configure: func(node int, c *holdfast.Config) {
+		c.SplitBrain.RequireHalf = node == 0
+	}}
+	runHotel(t, cfg, func(h hotel) {
+		h.StoreDown(40 * time.Second)
+		survivor := crashCase{nodes: 3, lost: 2}.loseNodes(h)[0]
+		h.wantExit(survivor, 39*time.Second, 55*time.Second, cluster.ErrLostQuorum)
+	})
 }

@@ -12,9 +12,9 @@ import (
 )
 
 var _ = workflow.New("standard-uuid", func(ctx context.Context, w *workflow.Run, text string) (uuid.UUID, error) {
-	_ = uuid.New()   // want `uuid.New.*random`
-	_ = uuid.NewV4() // want `uuid.NewV4.*random`
-	_ = uuid.NewV7() // want `uuid.NewV7.*random`
+	_ = uuid.New()   // want `random value \(uuid.New\)`
+	_ = uuid.NewV4() // want `random value \(uuid.NewV4\)`
+	_ = uuid.NewV7() // want `random value \(uuid.NewV7\)`
 	_, _ = uuid.Parse(text)
 	return workflow.Step(ctx, w, "id", func(context.Context) (uuid.UUID, error) { return uuid.New(), nil })
 })

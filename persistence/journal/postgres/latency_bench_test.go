@@ -22,6 +22,10 @@ func BenchmarkLatency(b *testing.B) {
 	_, url := newDatabase(b)
 	statement := connectBank(b, url, startBanks(b, binary, bankProcesses, func(int) []string { return []string{"-database", url} }))
 	banks := []*testBank{startHoldfast(b, binary, "-api", "-state").opened(accounts), statement.opened(accounts)}
+	names := []string{"Holdfast", "one-statement"}
+	if len(all) > 1 {
+		banks, names = append(banks, startHoldfast(b, all[0].binary, "-api", "-state").opened(accounts)), append(names, "baseline")
+	}
 
 	latencies := make([][]time.Duration, len(banks))
 	for b.Loop() {
@@ -31,21 +35,30 @@ func BenchmarkLatency(b *testing.B) {
 			}
 		}
 	}
-	for i, name := range []string{"Holdfast", "one-statement"} {
+	for i, name := range names {
 		sorted := slices.Sorted(slices.Values(latencies[i]))
 		b.ReportMetric(sorted[len(sorted)/2].Seconds()*1e3, "ms-median-"+name)
 		b.ReportMetric(sorted[len(sorted)*99/100].Seconds()*1e3, "ms-p99-"+name)
 	}
 
+	b.ReportMetric(banks[0].idlePercent(idle), "%-of-a-core-per-idle-node")
+	if len(all) > 1 {
+		b.ReportMetric(banks[2].idlePercent(idle), "%-of-a-core-per-idle-node-baseline")
+	}
+	b.ReportMetric(0, "ns/op") // meaningless: an iteration is a whole comparison
+}
+
+// idlePercent waits for the duration d, and returns the percentage of a core that each process has used on average.
+func (k *testBank) idlePercent(d time.Duration) float64 {
 	var pids []int
 	for process := range bankProcesses {
-		pids = append(pids, banks[0].number(process, "/pid"))
+		pids = append(pids, k.number(process, "/pid"))
 	}
+
 	used := turns.Processor(0, pids...)
 	before := used()
-	time.Sleep(idle)
-	b.ReportMetric(100*(used()-before).Seconds()/idle.Seconds()/bankProcesses, "%-of-a-core-per-idle-node")
-	b.ReportMetric(0, "ns/op") // meaningless: an iteration is a whole comparison
+	time.Sleep(d)
+	return 100 * (used() - before).Seconds() / d.Seconds() / bankProcesses
 }
 
 // depositAtRate starts deposits at a fixed rate for the duration d, and returns their latencies. The clients take turns.

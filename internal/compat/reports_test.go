@@ -68,7 +68,7 @@ func TestAfterCallOnPostgreSQL(t *testing.T) {
 		f.nodes = f.nodes[1:]
 		f.mu.Unlock()
 		check(victim.cmd.Process.Kill())
-		<-victim.ended
+		<-victim.ended //nolint:errcheck // it has been killed
 		start()
 
 		await("commands before an outage", &b.successes, 200)

@@ -15,9 +15,13 @@ import (
 func TestGoldenEncoding(t *testing.T) {
 	const text = goldentest.Text
 	encoded, err := codec.MarshalValue([]any{
-		text, "\x00\b\f\x7f\ufffd", map[string]int{text: 1, "<": 2, "=": 3, "\uffff": 4, "\U00010000": 5}, map[int]bool{9: true, 10: false},
+		text, "\x00\b\f\x7f\ufffd",
+		map[string]int{text: 1, "<": 2, "=": 3, "\uffff": 4, "\U00010000": 5},
+		map[int]bool{9: true, 10: false},
 		1e21, 1e-7, float32(0.1), uint64(1 << 63), json.Number("1.0E+2"), json.RawMessage(` {"a" : "\u00e9<"}`),
-		[]byte(text), [2]byte{1}, []int(nil), time.Second, time.Unix(1, 500).In(time.FixedZone("", 3600)),
+		[]byte(text),
+		[2]byte{1},
+		[]int(nil), time.Second, time.Unix(1, 500).In(time.FixedZone("", 3600)),
 	})
 	if err != nil {
 		t.Fatal(err)

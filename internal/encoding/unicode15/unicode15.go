@@ -2,7 +2,7 @@
 //
 // The verbs %q and %#v escape every character that the toolchain does not know, so their output changes when Go
 // adopts a new version of Unicode. This package always quotes as Go 1.26 does, which has Unicode 15. Use it instead of
-// package fmt for any quoted text that is hashed, or compared with that of another process.
+// package fmt for any quoted text that is hashed, or compared between processes.
 package unicode15
 
 import (

@@ -7,7 +7,7 @@ import (
 	"unicode"
 )
 
-// Stored IDs depend on the quoting of every character. The digest is that of package fmt in Go 1.26.
+// Stored IDs depend on the quoting of every character. The digest was computed with package fmt in Go 1.26.
 func TestGoldenQuoting(t *testing.T) {
 	all := make([]rune, unicode.MaxRune+1)
 	for i := range all {

@@ -59,7 +59,7 @@ func TestTagThatGo127Accepts(t *testing.T) {
 	type (
 		asInGo126 struct{ Price int }
 		tagged    struct {
-			Price int `json:"price€"` //nolint:staticcheck // the unusual name is the subject
+			Price int `json:"price€"`
 		}
 	)
 	before, after := persistence.NewState[asInGo126]("item"), persistence.NewState[tagged]("item")

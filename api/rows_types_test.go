@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"log/slog"
 	"path/filepath"
@@ -203,6 +204,43 @@ func checkPortableColumns(t *testing.T, db *sql.DB) {
 	checkRowsFail[map[string]any](t, db, `SELECT doc FROM invoice ORDER BY n`, "JSON")
 	checkRowsFail[uuid.UUID](t, db, `SELECT 'sixteen letters!'`, "UUID")
 	checkRowsFail[int](t, db, `SELECT n, n FROM invoice`, "expected 2")
+}
+
+var errUnknownColor = errors.New("unknown color")
+
+// assertingColor rejects all text, and panics for any other value.
+type assertingColor string
+
+func (*assertingColor) Scan(value any) error {
+	return fmt.Errorf("%w: %s", errUnknownColor, value.(string)) //nolint:errcheck // the test needs this panic
+}
+
+// checkingColor rejects all text, and returns another error for any other value.
+type checkingColor string
+
+func (*checkingColor) Scan(value any) error {
+	if _, ok := value.(string); !ok {
+		return errors.New("not text")
+	}
+	return errUnknownColor
+}
+
+// A Scanner's error is returned even if the rejected text looks like JSON or a time.
+func TestRowsKeepErrorOfScanner(t *testing.T) {
+	db, err := sqlite.OpenView(t.Context(), filepath.Join(t.TempDir(), "view"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = db.Close() })
+
+	for _, text := range []string{"7", "2030-05-01"} {
+		if _, err := api.Rows[checkingColor](db.QueryContext(t.Context(), `SELECT $1`, text)); !errors.Is(err, errUnknownColor) {
+			t.Errorf("checking %q: got %v, want %v", text, err, errUnknownColor)
+		}
+		if _, err := api.Rows[assertingColor](db.QueryContext(t.Context(), `SELECT $1`, text)); !errors.Is(err, errUnknownColor) {
+			t.Errorf("asserting %q: got %v, want %v", text, err, errUnknownColor)
+		}
+	}
 }
 
 // checkRows compares the JSON of a query's result.

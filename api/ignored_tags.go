@@ -33,7 +33,7 @@ func (rt *route) warnIgnoredTags() {
 // findTags describes each use of the given tags in a route's request, at any depth.
 func (rt *route) findTags(tags ...string) (found []string) {
 	for t := range jsontype.Structs(rt.in) {
-		if jsontype.DecodesItself(t) {
+		if hidesFields(t) {
 			continue
 		}
 		for _, f := range jsontype.Fields(t) {

@@ -3,14 +3,25 @@
 package toolchain_test
 
 import (
+	"context"
 	"encoding/json/jsontext"
 	"encoding/json/v2"
+	"net/http"
+	"path/filepath"
 	"reflect"
+	"slices"
+	"strings"
 	"testing"
 
+	"github.com/holdfast-go/holdfast"
+	"github.com/holdfast-go/holdfast/api"
+	"github.com/holdfast-go/holdfast/holdfasttest"
 	"github.com/holdfast-go/holdfast/internal/encoding/codec"
 	"github.com/holdfast-go/holdfast/internal/encoding/jsondiff"
 	"github.com/holdfast-go/holdfast/internal/encoding/roundtrip"
+	"github.com/holdfast-go/holdfast/persistence"
+	"github.com/holdfast-go/holdfast/persistence/journal/sqlite"
+	"github.com/holdfast-go/holdfast/sharding"
 )
 
 type money struct{ cents int64 }
@@ -49,6 +60,64 @@ func TestStreamingMarshalerKeepsDigest(t *testing.T) {
 
 	if got := jsondiff.WithoutEmptyFields([]byte(text), request, codec.MarshalValue); string(got) != text {
 		t.Errorf("got %s, want %s", got, text)
+	}
+}
+
+type payment struct {
+	Cents int    `json:"cents" minimum:"0"`
+	Unit  string `json:"unit"`
+}
+
+func (p *payment) UnmarshalJSONFrom(d *jsontext.Decoder) error {
+	type plain payment
+	return json.UnmarshalDecode(d, (*plain)(p))
+}
+
+// Paths, queries and validation tags apply to such a request, as they do with Go 1.26 and in release 12.
+func TestStreamingRequestKeepsFields(t *testing.T) {
+	routes := func(n *holdfast.Node) http.Handler {
+		m := api.New(n)
+		echo := func(_ context.Context, _ sharding.Router, _ string, p payment) (payment, error) { return p, nil }
+		api.HandleFunc(m, "POST /pay/{id}/{unit}", echo)
+		api.HandleFunc(m, "GET /pay/{id}", echo)
+		return m
+	}
+	accounts := persistence.NewState[int]("account")
+	persistence.Query(accounts, "read", func(n int, _ struct{}) (int, error) { return n, nil })
+
+	config := holdfasttest.Config{Runs: 1, Nodes: 1, Entities: []sharding.Entity{accounts}, Handler: routes}
+	holdfasttest.Run(t, config, func(c *holdfasttest.Cluster) {
+		for _, tt := range []struct {
+			method, path, body string
+			want               int
+		}{
+			{http.MethodPost, "/pay/a/eur", `{"cents":1}`, http.StatusOK},
+			{http.MethodPost, "/pay/a/eur", `{"cents":-1}`, http.StatusUnprocessableEntity},
+			{http.MethodGet, "/pay/a?cents=1", "", http.StatusOK},
+		} {
+			req, _ := http.NewRequestWithContext(c.Context(), tt.method, "http://localhost"+tt.path, strings.NewReader(tt.body)) // it is valid
+			res, err := c.Client().Do(req)
+			if err != nil {
+				c.Fatal(err)
+			}
+			_ = res.Body.Close()
+			if res.StatusCode != tt.want {
+				c.Errorf("%s %s %s: got status %d, want %d", tt.method, tt.path, tt.body, res.StatusCode, tt.want)
+			}
+		}
+	})
+}
+
+func TestStreamingRowKeepsColumns(t *testing.T) {
+	db, err := sqlite.OpenView(t.Context(), filepath.Join(t.TempDir(), "view"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = db.Close() }()
+
+	got, err := api.Rows[payment](db.QueryContext(t.Context(), `SELECT 5 AS cents, 'eur' AS unit`))
+	if want := []payment{{5, "eur"}}; err != nil || !slices.Equal(got, want) {
+		t.Errorf("got %v, %v, want %v", got, err, want)
 	}
 }
 

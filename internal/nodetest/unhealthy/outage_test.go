@@ -200,3 +200,31 @@ func TestRequireHalfOfCrashedNodeAppliesAfterOutage(t *testing.T) {
 		h.wantExit(survivor, 39*time.Second, 55*time.Second, cluster.ErrLostQuorum)
 	})
 }
+
+// A survivor that has lost only its own access to the store waits too. Its replacements continue after it has exited.
+func TestReplacementsFollowSurvivorWithoutStore(t *testing.T) {
+	for _, o := range []outage{down, readOnly} {
+		t.Run(string(o), func(t *testing.T) {
+			var failing atomic.Bool
+			store := sync.OnceValue(func() journal.Journal { return memory.New() })
+			cfg := holdfasttest.Config{Nodes: 3, Configure: func(_ int, c *holdfast.Config) {
+				c.Journal = store()
+				if !failing.Load() { // the node is not a replacement
+					c.Journal = failingStore{store(), o, &failing}
+				}
+			}}
+
+			runHotel(t, cfg, func(h hotel) {
+				failing.Store(true)
+				defer failing.Store(false)
+				survivor := crashCase{nodes: 3, lost: 2}.loseNodes(h)[0]
+				h.wantExit(survivor, 55*time.Second, 75*time.Second, holdfast.ErrStoreLost)
+
+				time.Sleep(settleTime)
+				if got := h.addGuests(h.Node(0), 1); got != rooms {
+					h.Errorf("got %d guests, want %d", got, rooms)
+				}
+			})
+		})
+	}
+}

@@ -69,3 +69,36 @@ func TestAwaitAfterFailover(t *testing.T) {
 		}
 	})
 }
+
+// Reactions run as soon as commands succeed again.
+func TestReactionAfterFailover(t *testing.T) {
+	slowtest.Skip(t)
+	accounts := persistence.NewType("account", func(balance, cents int) int { return balance + cents })
+	deposit := persistence.Handle(accounts, "deposit",
+		func(_, cents int) ([]int, error) { return []int{cents}, nil }, func(n int) int { return n })
+
+	var handled atomic.Int64
+	receipts := projection.React("receipts", accounts, projection.FromNow(),
+		func(context.Context, sharding.Router, projection.Envelope[int]) error {
+			handled.Add(1)
+			return nil
+		})
+
+	cfg := holdfasttest.Config{Runs: 1, Entities: []sharding.Entity{accounts, receipts}}
+	holdfasttest.Run(t, cfg, func(c *holdfasttest.Cluster) {
+		time.Sleep(10 * time.Second)
+		c.StoreDown(40 * time.Second)
+		time.Sleep(45 * time.Second)
+
+		const deposits = 40
+		for i := range deposits {
+			if _, err := deposit.Ask(c.Context(), c, fmt.Sprint(i), 1); err != nil {
+				c.Fatal(err)
+			}
+		}
+		time.Sleep(2 * time.Second)
+		if got := handled.Load(); got < deposits {
+			c.Errorf("got %d reactions after 2s, want %d", got, deposits)
+		}
+	})
+}

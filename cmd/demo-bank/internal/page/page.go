@@ -22,7 +22,7 @@ func Routes(m *http.ServeMux, peers []string) {
 	m.HandleFunc("GET /bank.css", file(policy, "bank.css", "text/css; charset=utf-8"))
 
 	// Package v5emb serves these assets with one line, as the tutorial shows. However, it uses html/template, which
-	// makes the linker keep unused methods, and would add 10 MB to the bank's image.
+	// forces the linker to keep unused methods, and would add 10 MB to the bank's image.
 	m.HandleFunc("GET /docs/{$}", file(policy, "docs.html", "text/html; charset=utf-8"))
 	m.HandleFunc("GET /docs/docs.js", file(policy, "docs.js", "text/javascript; charset=utf-8"))
 	m.Handle("GET /docs/", http.StripPrefix("/docs", statigz.FileServer(static.FS)))

@@ -25,6 +25,7 @@ func TestColumnTypesOnPostgreSQL(t *testing.T) {
 
 	fillInvoices(t, projection.PostgreSQL(db))
 	checkPortableColumns(t, db)
+	checkOrdinaryScans(t, db)
 
 	// The guide warns about these differences from SQLite.
 	checkRows[string](t, db, `SELECT sum(price) FROM invoice`, `["0.30"]`)

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -106,6 +107,7 @@ func TestColumnTypesOnSQLite(t *testing.T) {
 
 	fillInvoices(t, projection.SQLite(db))
 	checkPortableColumns(t, db)
+	checkOrdinaryScans(t, db)
 
 	// The guide warns about these differences from PostgreSQL.
 	checkRows[string](t, db, `SELECT sum(price) FROM invoice`, `["0.30000000000000004"]`)
@@ -115,6 +117,9 @@ func TestColumnTypesOnSQLite(t *testing.T) {
 
 	// The stored text is unchanged, and a string field still receives it.
 	checkRows[string](t, db, `SELECT due FROM invoice WHERE n = 1`, `["2030-05-01 10:00:00.5 +0000 UTC"]`)
+
+	// A Scanner may produce a zero value.
+	checkRows[bytesScanner](t, db, `SELECT '{"to":"","cc":[null,0,false],"at":"0001-01-01T00:00:00Z"}'`, `[{"To":""}]`)
 
 	// The driver parses only the second of these rows.
 	if _, err := db.ExecContext(t.Context(), `UPDATE invoice SET zoneless = due WHERE n = 2`); err != nil {
@@ -206,6 +211,41 @@ func checkPortableColumns(t *testing.T, db *sql.DB) {
 	checkRowsFail[int](t, db, `SELECT n, n FROM invoice`, "expected 2")
 }
 
+// checkOrdinaryScans checks that Rows has the same result as sql.Rows.Scan whenever that succeeds.
+func checkOrdinaryScans(t *testing.T, db *sql.DB) {
+	for _, compare := range []func(*testing.T, *sql.DB){
+		compareWithScan[string], compareWithScan[*string], compareWithScan[[]byte], compareWithScan[json.RawMessage],
+		compareWithScan[bool], compareWithScan[int64], compareWithScan[*float64], compareWithScan[any],
+		compareWithScan[*time.Time], compareWithScan[sql.NullTime], compareWithScan[sql.NullString],
+		compareWithScan[decimal.Decimal], compareWithScan[uuid.UUID], compareWithScan[*bytesScanner],
+		compareWithScan[ignoringColor],
+	} {
+		compare(t, db)
+	}
+}
+
+// compareWithScan reads each value of the invoices into a field of type T, both with Rows and with Scan.
+func compareWithScan[T any](t *testing.T, db *sql.DB) {
+	compared := 0
+	for column := range strings.FieldsSeq("n due zoned zoneless day paid cents ratio price exact ref doc data") {
+		for n := 1; n <= 3; n++ {
+			query := fmt.Sprintf(`SELECT %s AS v FROM invoice WHERE n = %d`, column, n)
+			var want fieldOf[T]
+			if db.QueryRowContext(t.Context(), query).Scan(&want.V) != nil {
+				continue
+			}
+
+			compared++
+			if got := queryRows[fieldOf[T]](t, db, query); !reflect.DeepEqual(got, []fieldOf[T]{want}) {
+				t.Errorf("%s into %T: got %v, want %v", query, want, got, want)
+			}
+		}
+	}
+	if compared == 0 {
+		t.Errorf("no value can be scanned into %v", reflect.TypeFor[T]())
+	}
+}
+
 var errUnknownColor = errors.New("unknown color")
 
 // assertingColor rejects all text, and panics for any other value.
@@ -225,6 +265,16 @@ func (*checkingColor) Scan(value any) error {
 	return errUnknownColor
 }
 
+// ignoringColor rejects all text, and ignores any other value.
+type ignoringColor string
+
+func (*ignoringColor) Scan(value any) error {
+	if _, ok := value.(string); ok {
+		return errUnknownColor
+	}
+	return nil
+}
+
 // A Scanner's error is returned even if the rejected text looks like JSON or a time.
 func TestRowsKeepErrorOfScanner(t *testing.T) {
 	db, err := sqlite.OpenView(t.Context(), filepath.Join(t.TempDir(), "view"))
@@ -233,7 +283,10 @@ func TestRowsKeepErrorOfScanner(t *testing.T) {
 	}
 	t.Cleanup(func() { _ = db.Close() })
 
-	for _, text := range []string{"7", "2030-05-01"} {
+	for _, text := range []string{"7", `{"rgb":[0,0,1]}`, "2030-05-01"} {
+		if _, err := api.Rows[ignoringColor](db.QueryContext(t.Context(), `SELECT $1`, text)); !errors.Is(err, errUnknownColor) {
+			t.Errorf("ignoring %q: got %v, want %v", text, err, errUnknownColor)
+		}
 		if _, err := api.Rows[checkingColor](db.QueryContext(t.Context(), `SELECT $1`, text)); !errors.Is(err, errUnknownColor) {
 			t.Errorf("checking %q: got %v, want %v", text, err, errUnknownColor)
 		}

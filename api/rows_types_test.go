@@ -119,7 +119,10 @@ func TestColumnTypesOnSQLite(t *testing.T) {
 	checkRows[string](t, db, `SELECT due FROM invoice WHERE n = 1`, `["2030-05-01 10:00:00.5 +0000 UTC"]`)
 
 	// A Scanner may produce a zero value.
-	checkRows[bytesScanner](t, db, `SELECT '{"to":"","cc":[null,0,false],"at":"0001-01-01T00:00:00Z"}'`, `[{"To":""}]`)
+	checkRows[bytesScanner](t, db, `SELECT '{"to":"","old":1}'`, `[{"To":""}]`)
+
+	// This column would be stored in the field Time, and leave Valid false.
+	checkRowsFail[sql.NullTime](t, db, `SELECT due AS time FROM invoice WHERE n = 1`, `"time"`)
 
 	// The driver parses only the second of these rows.
 	if _, err := db.ExecContext(t.Context(), `UPDATE invoice SET zoneless = due WHERE n = 2`); err != nil {
@@ -265,13 +268,14 @@ func (*checkingColor) Scan(value any) error {
 	return errUnknownColor
 }
 
-// ignoringColor rejects all text, and ignores any other value.
+// ignoringColor rejects all text, and uses a default for any other value.
 type ignoringColor string
 
-func (*ignoringColor) Scan(value any) error {
+func (c *ignoringColor) Scan(value any) error {
 	if _, ok := value.(string); ok {
 		return errUnknownColor
 	}
+	*c = "gray"
 	return nil
 }
 
@@ -283,7 +287,7 @@ func TestRowsKeepErrorOfScanner(t *testing.T) {
 	}
 	t.Cleanup(func() { _ = db.Close() })
 
-	for _, text := range []string{"7", `{"rgb":[0,0,1]}`, "2030-05-01"} {
+	for _, text := range []string{"7", "null", `{"rgb":[0,0,1]}`, "2030-05-01"} {
 		if _, err := api.Rows[ignoringColor](db.QueryContext(t.Context(), `SELECT $1`, text)); !errors.Is(err, errUnknownColor) {
 			t.Errorf("ignoring %q: got %v, want %v", text, err, errUnknownColor)
 		}

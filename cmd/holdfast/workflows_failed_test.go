@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/holdfast-go/holdfast/httpapi"
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
@@ -50,21 +51,9 @@ func TestListFailedWorkflows(t *testing.T) {
 	wantOutput("workflows list other --stage failed", "no workflows of type")
 	wantOutput("workflows list", "notice: 5 failed unexpectedly")
 
-	r, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+o.ManagementAddr()+"/metrics", http.NoBody)
-	resp, err := http.DefaultClient.Do(r)
-	if err != nil {
-		t.Fatal(err)
-	}
-	metrics, err := io.ReadAll(resp.Body)
-	_ = resp.Body.Close()
-	for _, want := range []string{
+	wantMetrics(t, o.ManagementAddr(),
 		`holdfast_workflows_failed_total{holdfast_entity_type="notice"} 5`,
-		`holdfast_workflows_ended_total{holdfast_entity_type="notice",holdfast_workflow_stage="failed"} 10`,
-	} {
-		if !strings.Contains(string(metrics), want+"\n") {
-			t.Errorf("the metrics lack %s (%v)", want, err)
-		}
-	}
+		`holdfast_workflows_ended_total{holdfast_entity_type="notice",holdfast_workflow_stage="failed"} 10`)
 
 	after := ""
 	for _, want := range []int{4, 4, 2} {
@@ -80,6 +69,50 @@ func TestListFailedWorkflows(t *testing.T) {
 	wantOutput(list, ": 9 failed, 4 of them")
 	t.Setenv("HOLDFAST_TOKEN", "")
 	wantOutput(list, "unexpected (details require a management token)")
+}
+
+// wantMetrics checks that the metrics of the node at addr contain the given lines.
+func wantMetrics(t *testing.T, addr string, lines ...string) {
+	t.Helper()
+	r, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+addr+"/metrics", http.NoBody)
+	resp, err := http.DefaultClient.Do(r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	metrics, err := io.ReadAll(resp.Body)
+	_ = resp.Body.Close()
+
+	for _, want := range lines {
+		if !strings.Contains(string(metrics), want+"\n") {
+			t.Errorf("the metrics lack %s (%v)", want, err)
+		}
+	}
+}
+
+// The alert about compensations reads this counter, so it must count a failed step but not a completed sleep.
+func TestFailedCompensationIsCounted(t *testing.T) {
+	slowtest.Skip(t)
+	pauses := workflow.New("pause", func(ctx context.Context, w *workflow.Run, _ int) (int, error) {
+		return 0, w.Sleep(w.Always(ctx), time.Millisecond)
+	})
+	refunds := workflow.New("refund", func(ctx context.Context, w *workflow.Run, _ int) (int, error) {
+		return workflow.Step(w.Always(ctx), w, "refund", func(context.Context) (int, error) {
+			return 0, workflow.Permanent(errors.New("status 401"))
+		})
+	})
+	pauses.Shards, refunds.Shards = 1, 1
+	o := operate(t, pauses, refunds)
+
+	if _, err := pauses.Run(t.Context(), o, "a", 0); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := refunds.Run(t.Context(), o, "a", 0); !errors.Is(err, workflow.ErrFailed) {
+		t.Fatalf("got %v, want %v", err, workflow.ErrFailed)
+	}
+
+	wantMetrics(t, o.ManagementAddr(),
+		`holdfast_workflows_not_undone_total{holdfast_entity_type="pause"} 0`,
+		`holdfast_workflows_not_undone_total{holdfast_entity_type="refund"} 1`)
 }
 
 // A scan shows its progress, and an error does not discard the earlier pages.

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -174,6 +175,32 @@ func TestOverlappingQueriesSkipNoPod(t *testing.T) {
 	slices.Sort(got)
 	if want := []string{"a", "b", "c", "d"}; !slices.Equal(got, want) {
 		t.Errorf("got requests for %v, want %v", got, want)
+	}
+}
+
+// Nothing orders these queries, so the race detector sees any state that they share without synchronization.
+func TestConcurrentQueries(t *testing.T) {
+	var requests atomic.Int64
+	e, err := NewEvidence(Pod{ServiceAccount: kubetest.InPod(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		requests.Add(1)
+		http.NotFound(w, r)
+	}))}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	var queries sync.WaitGroup
+	for range 8 {
+		queries.Go(func() {
+			if _, err := e.Stopped(t.Context(), []member.Node{{ID: "a.1"}, {ID: "b.1"}}); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	queries.Wait()
+
+	if got := requests.Load(); got != 16 {
+		t.Errorf("got %d requests, want 16", got)
 	}
 }
 

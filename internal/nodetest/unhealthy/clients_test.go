@@ -41,11 +41,21 @@ func (h hotel) fetchNodeID(client *http.Client) (id string, closes bool) {
 // A node keeps its clients while it is healthy, while it lacks only the store, and during a short loss of its session.
 // It releases them while it waits for the store without a session.
 func TestIsolatedNodeReleasesClients(t *testing.T) {
+	for _, seconds := range []int{5, 20} {
+		stableAfter := time.Duration(seconds) * time.Second
+		t.Run(stableAfter.String(), func(t *testing.T) { checkReleaseOfClients(t, stableAfter) })
+	}
+}
+
+func checkReleaseOfClients(t *testing.T, stableAfter time.Duration) {
 	var failing [2]atomic.Bool
 	store := sync.OnceValue(func() journal.Journal { return memory.New() })
 	cfg := holdfasttest.Config{
-		Nodes:     2,
-		Configure: func(i int, c *holdfast.Config) { c.Journal = failingStore{store(), down, &failing[i]} },
+		Nodes: 2,
+		Configure: func(i int, c *holdfast.Config) {
+			c.Journal = failingStore{store(), down, &failing[i]}
+			c.Timing.StableAfter = stableAfter
+		},
 		Handler: func(n *holdfast.Node) http.Handler {
 			return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 				_, _ = io.WriteString(w, string(n.Self().ID))
@@ -75,7 +85,7 @@ func TestIsolatedNodeReleasesClients(t *testing.T) {
 		defer failing[own].Store(false)
 		wantKept("without the store", 10)
 		h.Cut(0, 1)
-		wantKept("after the partition", 6)
+		wantKept("after the partition", int(stableAfter.Seconds())+1)
 
 		time.Sleep(10 * time.Second)
 		if id, closes := h.fetchNodeID(client); id != first || !closes {

@@ -12,10 +12,17 @@ import (
 )
 
 // countingPlatform counts its queries, and knows of no stopped node.
-type countingPlatform struct{ queries atomic.Int64 }
+type countingPlatform struct {
+	queries atomic.Int64
+	// coveredAll is set by a query about five nodes.
+	coveredAll atomic.Bool
+}
 
-func (p *countingPlatform) Stopped(context.Context, []member.Node) ([]member.NodeID, error) {
+func (p *countingPlatform) Stopped(_ context.Context, nodes []member.Node) ([]member.NodeID, error) {
 	p.queries.Add(1)
+	if len(nodes) == 5 {
+		p.coveredAll.Store(true)
+	}
 	time.Sleep(50 * time.Millisecond)
 	return nil, nil
 }
@@ -37,6 +44,7 @@ func TestCrashesStayWithinPlatformRateLimit(t *testing.T) {
 		}
 		time.Sleep(settleTime)
 		platform.queries.Store(0)
+		platform.coveredAll.Store(false)
 
 		crashed.Store(true)
 		for i := 15; i < 20; i++ {
@@ -47,6 +55,9 @@ func TestCrashesStayWithinPlatformRateLimit(t *testing.T) {
 			if got, limit := platform.queries.Load(), 100+20*second; got > limit {
 				h.Errorf("got %d queries after %ds, want at most %d", got, second+1, limit)
 			}
+		}
+		if !platform.coveredAll.Load() {
+			h.Errorf("got no query about all five crashed nodes")
 		}
 		t.Logf("%d queries", platform.queries.Load())
 	})

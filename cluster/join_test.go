@@ -31,7 +31,7 @@ func TestJoinRefusalNamesDifferingSetting(t *testing.T) {
 		{sbr.KeepMajority{}, []row{
 			{"cluster name", func(c *Config) { c.Cluster = "other" }, `this is cluster "test", not "other"`},
 			{"shard count", func(c *Config) { c.Types = map[string]int{"account": 7} }, "shards of account is 7 here and 12 in the cluster"},
-			{"role of a type", func(c *Config) { c.Roles = map[string]string{"account": "bank"} }, "role of account is bank here and not set in the cluster. The number of shards, the role and the allocation of a type change only"},
+			{"role of a type", func(c *Config) { c.Roles = map[string]string{"account": "bank"} }, "role of account is bank here and not set in the cluster. To change a type's number of shards, role or allocation, stop all nodes"},
 			{"allocation", func(c *Config) { c.Allocation = map[string]allocation.Strategy{"account": allocation.External{}} }, "allocation of account is external here and balanced tolerance=0.25 in the cluster"},
 			{"allocation with parameters", func(c *Config) {
 				c.Allocation = map[string]allocation.Strategy{"account": allocation.ConsistentHash{}}

@@ -28,6 +28,7 @@ func TestIdiomsAreRightAsAtTheRelease(t *testing.T) {
 		{"release10", "replay", nil},
 		{"release11", "replay", nil},
 		{"release12", "replay", nil},
+		{"release13", "replay", nil},
 	} {
 		t.Run(string(tt.release), func(t *testing.T) {
 			checkout := tt.release.checkout(t)

@@ -77,7 +77,9 @@
 // # Concurrency
 //
 // Run starts goroutines and waits for them. Only one of them at a time calls the handler for a given slice. In
-// SQLite, the transactions of one process run sequentially.
+// SQLite, the transactions of one process run sequentially. In PostgreSQL, the transactions of a
+// view on one node take turns if more than about a tenth of them deadlock, until a minute has
+// passed without a deadlock.
 //
 // # Guarantees
 //
@@ -116,6 +118,7 @@ package projection
 //
 //   - Model: TestTransactionsFollowLoad, TestWriterWithoutNotifications, TestPollingInCluster,
 //     TestReadsInFailover, TestPollsOnOverloadedStore
+//   - Concurrency: TestDeadlockedViewTakesTurns, TestRareDeadlocksKeepConcurrency
 //   - Guarantee 1: TestViewMatchesJournal, TestVersionWithGapsIsNotActivated,
 //     TestAbsentViewHasGaps
 //   - Guarantee 2: TestEventsApplyOnceAcrossOwners,

@@ -186,11 +186,11 @@ func BenchmarkIdleCluster(b *testing.B) {
 }
 
 // logged returns the number of statements in the server's log, and separately that of empty ones.
-func logged(b *testing.B) (statements, pings int) {
-	b.Helper()
+func logged(tb testing.TB) (statements, pings int) {
+	tb.Helper()
 	log, err := os.ReadFile(filepath.Join(server.Dir, "log"))
 	if err != nil {
-		b.Fatal(err)
+		tb.Fatal(err)
 	}
 	pings = bytes.Count(log, []byte("statement: -- ping"))
 	return bytes.Count(log, []byte("LOG:  execute ")) + bytes.Count(log, []byte("LOG:  statement: ")) - pings, pings

@@ -10,6 +10,7 @@ import (
 
 	proto "github.com/asynkron/protoactor-go/actor"
 
+	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/bench/turns"
 )
 
@@ -17,13 +18,13 @@ import (
 // another entity.
 const callers = 64
 
-// localAsk compares asks of entities on this node with protoactor's. Sides:
-// protoactor, entities under one deadline for all asks, and under one for each.
+// localAsk compares calls to entities on this node with protoactor's. The sides are protoactor, the default codec
+// without and with a deadline for each call, and a custom codec without and with one.
 func localAsk(tb testing.TB, p turns.Pace, callers int) turns.Outcome {
 	tb.Helper()
 	ctx := within(tb)
-	e := newEchoes().bytes
-	n := single(tb, nil, e.typ)
+	e := newEchoes()
+	n := single(tb, nil, e.json.typ, e.bytes.typ)
 	ids := make([]string, callers)
 	for i := range ids {
 		ids[i] = fmt.Sprintf("tenant-a/%d", i)
@@ -50,24 +51,35 @@ func localAsk(tb testing.TB, p turns.Pace, callers int) turns.Outcome {
 				return err
 			})
 		}},
-		turns.Side{Name: "ask", Run: func(d time.Duration) float64 {
-			return turns.Callers(tb, callers, d, func(caller, _ int) error {
-				_, err := e.echo.Ask(ctx, n, ids[caller], content)
-				return err
-			})
-		}},
-		turns.Side{Name: "ask with a deadline of its own", Run: func(d time.Duration) float64 {
-			return turns.Callers(tb, callers, d, func(caller, _ int) error {
-				ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
-				defer cancel()
-				_, err := e.echo.Ask(ctx, n, ids[caller], content)
-				return err
-			})
-		}},
+		e.json.localSide(ctx, tb, n, ids, false), e.json.localSide(ctx, tb, n, ids, true),
+		e.bytes.localSide(ctx, tb, n, ids, false), e.bytes.localSide(ctx, tb, n, ids, true),
 	)
 }
 
-// BenchmarkLocalAsk: at most three times as long as protoactor is the target.
+// localSide has one caller for each ID. With deadlines, each call has its own.
+func (e *echo[T]) localSide(ctx context.Context, tb testing.TB, n *holdfast.Node, ids []string, deadlines bool) turns.Side {
+	tb.Helper()
+	content, own := e.wrap(strings.Repeat("x", size)), ownContexts(ctx, tb, len(ids))
+	name := e.typ.Name()
+	if deadlines {
+		name += "-deadline"
+	}
+
+	return turns.Side{Name: name, Run: func(d time.Duration) float64 { //nolint:contextcheck // each caller has its own
+		return turns.Callers(tb, len(ids), d, func(caller, _ int) error {
+			ctx := own[caller]
+			if deadlines {
+				var cancel context.CancelFunc
+				ctx, cancel = context.WithTimeout(ctx, 10*time.Second)
+				defer cancel()
+			}
+			_, err := e.echo.Ask(ctx, n, ids[caller], content)
+			return err
+		})
+	}}
+}
+
+// BenchmarkLocalAsk reports rates relative to protoactor's. The target is at least a third.
 func BenchmarkLocalAsk(b *testing.B) {
 	for _, bb := range []struct {
 		name    string
@@ -78,8 +90,10 @@ func BenchmarkLocalAsk(b *testing.B) {
 				o := localAsk(b, fullPace(), bb.callers)
 				b.ReportMetric(o.Rate[0], "protoactor-asks/s")
 				b.ReportMetric(o.Rate[1], "asks/s")
-				b.ReportMetric(1/o.Ratio[1], "x-protoactor")
-				b.ReportMetric(1/o.Ratio[2], "x-protoactor-own-deadline")
+				for i, name := range []string{"default", "default-deadline", "custom-codec", "custom-codec-deadline"} {
+					b.ReportMetric(o.Ratio[i+1], name)
+					b.Logf("%s relative to protoactor: %.2f (%.2f–%.2f)", name, o.Ratio[i+1], o.Least[i+1], o.Most[i+1])
+				}
 			}
 			quiet(b)
 		})

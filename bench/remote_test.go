@@ -94,6 +94,18 @@ func (e echoes) entities() []sharding.Entity {
 	return []sharding.Entity{e.json.typ, e.proto.typ, e.bytes.typ}
 }
 
+// ownContexts returns a context for each caller. Callers that shared one would contend for its lock.
+func ownContexts(ctx context.Context, tb testing.TB, callers int) []context.Context {
+	tb.Helper()
+	own := make([]context.Context, callers)
+	for i := range own {
+		var cancel context.CancelFunc
+		own[i], cancel = context.WithCancel(ctx) //nolint:fatcontext // siblings, not a chain
+		tb.Cleanup(cancel)
+	}
+	return own
+}
+
 // elsewhere returns ids of entities that are in another process, each of them
 // in memory. It waits until that process has shards.
 func (e *echo[T]) elsewhere(ctx context.Context, tb testing.TB, n *holdfast.Node, want int) []string {
@@ -125,13 +137,7 @@ func (e *echo[T]) elsewhere(ctx context.Context, tb testing.TB, n *holdfast.Node
 // a ctx of its own, as requests to a server have.
 func (e *echo[T]) side(ctx context.Context, tb testing.TB, n *holdfast.Node, name string, callers int, ids []string) turns.Side {
 	tb.Helper()
-	content := e.wrap(strings.Repeat("x", size))
-	own := make([]context.Context, callers)
-	for i := range own {
-		var cancel context.CancelFunc
-		own[i], cancel = context.WithCancel(ctx) //nolint:fatcontext // siblings, not a chain
-		tb.Cleanup(cancel)
-	}
+	content, own := e.wrap(strings.Repeat("x", size)), ownContexts(ctx, tb, callers)
 
 	return turns.Side{Name: name, Run: func(d time.Duration) float64 { //nolint:contextcheck // each caller has a ctx of its own
 		return turns.Callers(tb, callers, d, func(caller, i int) error {

@@ -14,7 +14,7 @@ import (
 )
 
 func openECS(ctx context.Context, logger *slog.Logger, name string, p *parameters) (discovery.Discovery, error) {
-	cluster, services, ok := strings.Cut(name, "/")
+	cluster, services, ok := cutCluster(name)
 	if !ok {
 		return nil, fmt.Errorf("%w: write ecs:cluster/service", ErrText)
 	}
@@ -26,6 +26,21 @@ func openECS(ctx context.Context, logger *slog.Logger, name string, p *parameter
 		return nil, err
 	}
 	return asDiscovery(ecs.New(ctx, cfg))
+}
+
+// cutCluster splits "cluster/services", where each part may be an ARN. The ARN of a service can also stand alone,
+// because it includes the name of its cluster.
+func cutCluster(text string) (cluster, services string, ok bool) {
+	first, rest, ok := strings.Cut(text, "/")
+	if !strings.HasPrefix(first, "arn:") {
+		return first, rest, ok
+	}
+
+	name, services, ok := strings.Cut(rest, "/")
+	if account, isService := strings.CutSuffix(first, ":service"); isService {
+		return account + ":cluster/" + name, text, ok && !strings.Contains(name, ",")
+	}
+	return first + "/" + name, services, ok
 }
 
 func openCloudMap(ctx context.Context, name string, p *parameters) (discovery.Discovery, error) {

@@ -9,8 +9,9 @@
 //	cloudmap:namespace/service
 //	kubernetes:app.kubernetes.io/name=bank?port=management
 //
-// The ecs scheme accepts multiple services separated by commas. The kubernetes
-// scheme accepts a label selector in kubectl's syntax. The query parameters are:
+// The ecs scheme accepts names or ARNs, and multiple services separated by commas. If the
+// first service is an ARN, the cluster can be omitted. The kubernetes scheme accepts a
+// label selector in kubectl's syntax. The query parameters are:
 //
 //	polling-interval       dns, srv, ecs, cloudmap, kubernetes
 //	port                   dns, ecs, cloudmap; kubernetes (also a container port's name)

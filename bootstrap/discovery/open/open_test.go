@@ -43,6 +43,8 @@ func TestInvalidDescriptionsExplainError(t *testing.T) {
 		"dns:x?%zz":                     "invalid URL escape",
 		"srv:x?port=1":                  "carry their own",
 		"ecs:production":                "write ecs:cluster/service",
+		"ecs:arn:aws:ecs:r:1:cluster/a": "write ecs:cluster/service",
+		"ecs:arn:aws:ecs:r:1:service/a": "write ecs:cluster/service",
 		"ecs:production/":               "Config.Services",
 		"ecs:production/bank?tag=x":     "tag=name=value",
 		"ecs:production/bank?ipv6=yes":  "neither true nor false",

@@ -489,11 +489,14 @@ type storeJoiner struct {
 
 	store   bool
 	claimed uint64
+	renewed bool
 }
 
 func (j storeJoiner) HasStore() bool { return j.store }
 
-func (j storeJoiner) ClaimedGeneration() (generation uint64, renewed bool) { return j.claimed, false }
+func (j storeJoiner) ClaimedGeneration() (generation uint64, renewed bool) {
+	return j.claimed, j.renewed
+}
 
 // If part of a source is missing, only a node with a store may form a cluster, but any node may join one.
 func TestIncompleteDiscovery(t *testing.T) {
@@ -515,7 +518,7 @@ func TestIncompleteDiscovery(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
 			b := w.bootstrap(w.conf(1))
-			err := b.Run(ctx, storeJoiner{&joiner{w: w, n: 1}, tt.store, 0})
+			err := b.Run(ctx, storeJoiner{&joiner{w: w, n: 1}, tt.store, 0, false})
 
 			if got := b.Last().Action; got != tt.want || (err != nil && !strings.Contains(err.Error(), "no service workers")) {
 				t.Errorf("%+v: got %s, %v", tt, got, err)
@@ -540,10 +543,48 @@ func TestRejectionWithSilentContactPoint(t *testing.T) {
 
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 		defer cancel()
-		err := w.bootstrap(w.conf(1)).Run(ctx, storeJoiner{rejected, true, 7})
+		err := w.bootstrap(w.conf(1)).Run(ctx, storeJoiner{rejected, true, 7, false})
 
 		if took := time.Since(w.start); !errors.Is(err, foreignClusterError{}) || took < 15*time.Second {
 			t.Errorf("got %v after %v, want the rejection after 15s", err, took)
 		}
 	})
+}
+
+// A node that discovers only itself warns if the store's cluster is running, but not if it merely waits for the lease of
+// a stopped one, or if discovery catches up.
+func TestUndiscoveredClusterIsLogged(t *testing.T) {
+	for name, tt := range map[string]struct {
+		renewed    bool
+		foundAfter time.Duration
+		want       int
+	}{
+		"no discovery":    {true, time.Hour, 2},
+		"stopped cluster": {false, time.Hour, 0},
+		"late discovery":  {true, 5 * time.Second, 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, 1, 2)
+			w.form(2)
+			complete := w.discover
+			w.discover = func(ctx context.Context, call int) ([]discovery.Target, error) {
+				targets, err := complete(ctx, call)
+				if time.Since(w.start) < tt.foundAfter {
+					targets = targets[:1]
+				}
+				return targets, err
+			}
+			var log strings.Builder
+			conf := w.conf(1)
+			conf.Settings.RequiredContactPoints, conf.Logger = 1, slog.New(slog.NewTextHandler(&log, nil))
+
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			err := w.bootstrap(conf).Run(ctx, storeJoiner{&joiner{w: w, n: 1}, true, 1, tt.renewed})
+
+			if got := strings.Count(log.String(), "HOLDFAST_DISCOVERY"); got != tt.want {
+				t.Errorf("%s: got %d warnings and %v, want %d", name, got, err, tt.want)
+			}
+		})
+	}
 }

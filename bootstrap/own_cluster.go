@@ -43,6 +43,26 @@ func (r *round) hasFound(generation uint64) bool {
 	return false
 }
 
+// aloneAfter is how long discovery may lag behind a running cluster without a warning.
+const aloneAfter = 10 * time.Second
+
+// warnIfAlone logs at intervals that a cluster is running on the store, while discovery lists only this node. The node
+// then can neither join nor form a cluster, which blocks a rolling update.
+func (r *round) warnIfAlone(ctx context.Context, now time.Time) {
+	_, renewed := r.store.ClaimedGeneration()
+	isAlone := len(r.points) == 1 && r.answers[r.points[0]].Node == r.b.self.Node.ID
+	switch {
+	case !renewed || !isAlone:
+		r.warnAloneAt = time.Time{}
+	case r.warnAloneAt.IsZero():
+		r.warnAloneAt = now.Add(aloneAfter)
+	case !now.Before(r.warnAloneAt):
+		r.warnAloneAt = now.Add(r.b.conf.RemindInterval)
+		r.b.conf.Logger.WarnContext(ctx, "another node is using the store, but this node discovers only itself "+
+			"and cannot join it: set or correct the discovery (HOLDFAST_DISCOVERY or Config.Discovery)")
+	}
+}
+
 // preferOwnCluster drops the responses of other generations if the store's generation has responded.
 func (r *round) preferOwnCluster(answers []Answer) []Answer {
 	own, _ := r.store.ClaimedGeneration()

@@ -105,7 +105,10 @@ chaos: build ## break a bank for MINUTES with faults that overlap, chosen by SEE
 	go build -o .bin/chaos ./cmd/chaos
 	.bin/chaos run --scenario random --seed $(SEED) --minutes $(MINUTES) --rate $(RATE) --transfers $(CHAOS)
 
-chaos-report: need-go ## generate the table of chaos results from the stored reports
+chaos-report: need-go ## replace the manual's chaos results with those of the last '.ci/run chaos'
+	@test -f .bin/ci/chaos/passed || { echo "'.ci/run chaos' has not passed in this clone" >&2; exit 1; }
+	rm -f docs/reference/chaos/*.json
+	cp .bin/ci/chaos/*.json docs/reference/chaos
 	go run ./cmd/chaos report docs/reference/chaos --runs --into docs/reference/tested.md
 
 demo: need-go ## start the bank on three nodes of this machine

@@ -47,12 +47,7 @@
 //
 // # Cost
 //
-// These results were measured on two cores with go test -bench . -run '^$' ./actor:
-//
-//	                      this package                  Proto.Actor
-//	idle actor            520 bytes (144 for a Kind)    690 bytes
-//	send and handle       80 to 110 ns (Tell)           70 to 120 ns (Send)
-//	request and reply     2.4 µs (Ask)                  4.5 µs (RequestFuture)
+// To compare this package with Proto.Actor, run go test -bench . -run '^$' ./actor.
 //
 // An idle actor has no goroutine, no channel and no timer. A queue that has grown is
 // freed when the actor becomes idle.

@@ -1526,7 +1526,6 @@ type Renew struct {
 	// claim the next generation.
 	Lossy bool `protobuf:"varint,9,opt,name=lossy,proto3" json:"lossy,omitempty"`
 	// move_timeout_nanos is how long the member may take to release a moving shard.
-	// Release 10 does not send it.
 	MoveTimeoutNanos uint64 `protobuf:"varint,10,opt,name=move_timeout_nanos,json=moveTimeoutNanos,proto3" json:"move_timeout_nanos,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache

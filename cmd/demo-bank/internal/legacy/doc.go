@@ -12,7 +12,7 @@
 // book then rejects delayed requests from earlier remitters, which no remitter would execute.
 //
 // For a new remittance, the book records only the request and the prefix of its command IDs. This keeps IDs
-// unique across both implementations, and nodes of earlier releases look for remittances there.
+// unique across both implementations.
 //
 // The tests are in package bank, which runs the same cases against both implementations.
 package legacy

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/holdfast-go/holdfast"
-	"github.com/holdfast-go/holdfast/internal/node/environment"
+	"github.com/holdfast-go/holdfast/internal/platform/container"
 	"github.com/holdfast-go/holdfast/internal/testkit/patienttest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/persistence"
@@ -19,8 +19,7 @@ import (
 // A program without durable types loses nothing with its journal.
 func TestJournalInContainerIsRiskForDurableTypes(t *testing.T) {
 	start := func(entity sharding.Entity) (isReported func() bool) {
-		ctx := environment.With(t.Context(), environment.Dependencies{JournalInContainer: true})
-		node, err := holdfast.Start(ctx, holdfast.Config{
+		node, err := holdfast.Start(container.WithJournalOnRoot(t.Context()), holdfast.Config{
 			Cluster: "shop", Entities: []sharding.Entity{entity}, Journal: memory.New(), Logger: slog.New(slog.DiscardHandler),
 			Host: "127.0.0.1", ClusterPort: -1, ManagementPort: -1, Timing: patienttest.Timing(), Shutdown: patienttest.Shutdown(),
 		})

@@ -9,7 +9,6 @@ import (
 
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/bootstrap/platform"
-	"github.com/holdfast-go/holdfast/internal/node/environment"
 	"github.com/holdfast-go/holdfast/internal/platform/container"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
@@ -63,7 +62,7 @@ func TestDefaultJournalInContainer(t *testing.T) {
 
 			var log strings.Builder
 			env.Config.Logger = slog.New(slog.NewTextHandler(&log, nil))
-			reported := environment.From(f.checkDefaultJournal(t.Context(), env, opened)).JournalInContainer
+			reported := container.HasJournalOnRoot(f.checkDefaultJournal(t.Context(), env, opened))
 
 			if got := strings.Contains(log.String(), "HOLDFAST_STORE and HOLDFAST_DISCOVERY"); got != tt.warns {
 				t.Errorf("got the log %q, want a warning: %v", &log, tt.warns)

@@ -1,4 +1,4 @@
-// Package container finds the memory limit of the container in which the process runs.
+// Package container finds the memory limit and the volumes of the container in which the process runs.
 package container
 
 import (

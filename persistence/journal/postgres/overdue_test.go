@@ -22,7 +22,7 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// An overdue reminder needs one statement of its own. It shares those that load its entity and store its event.
+// An overdue reminder needs one statement of its own. Loads and appends are shared with other reminders.
 func TestStatementsOfOverdueReminders(t *testing.T) {
 	slowtest.Skip(t)
 	const entities, callers, period = 6400, 64, journal.KeepFor / 2

@@ -1,16 +1,20 @@
 package api_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"strings"
 	"testing"
 
 	"github.com/holdfast-go/holdfast/api"
 	"github.com/holdfast-go/holdfast/httpapi"
+	"github.com/holdfast-go/holdfast/sharding"
 	"github.com/holdfast-go/holdfast/workflow"
 )
 
@@ -59,7 +63,7 @@ func TestPostReturnsServiceResponse(t *testing.T) {
 	}{
 		{"/declined", "card-declined", 402, true},
 		{"/busy", "Conflict", 409, false},
-		{"/moved", "/echo", 302, true},
+		{"/moved", "the service is at", 302, true},
 		{"/broken", "it is broken", 502, false},
 		{"/html", "decoding the response", 0, false},
 		{"/long", "larger than", 0, true},
@@ -98,5 +102,54 @@ func TestPostErrorHasStatus(t *testing.T) {
 	_, err := api.Post[struct{}](t.Context(), provider.URL, "key", 1)
 	if want := "status 503 Service Unavailable: {}"; fmt.Sprint(err) != want {
 		t.Errorf("got %v, want %s", err, want)
+	}
+}
+
+// The text of an error has no credential from a URL, but a program can still inspect the whole URL.
+func TestPostErrorOmitsPath(t *testing.T) {
+	provider := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.FormValue("to") == "" {
+			panic(http.ErrAbortHandler)
+		}
+		w.Header().Set("Location", r.FormValue("to"))
+		w.WriteHeader(http.StatusFound)
+	}))
+	defer provider.Close()
+
+	for path, want := range map[string]string{
+		"/SECRET?key=SECRET":             provider.URL + `": EOF`,
+		"/SECRET\n":                      provider.URL + `": net/url: invalid control character`,
+		"/?to=https://other.test/SECRET": `the service is at "https://other.test"`,
+		"/?to=/SECRET":                   "status 302",
+		"/?to=/SECRET%25":                "failed to parse Location header",
+	} {
+		_, err := api.Post[struct{}](t.Context(), provider.URL+path, "key", nil)
+		if text := fmt.Sprint(err); strings.Contains(text, "SECRET") || !strings.Contains(text, want) {
+			t.Errorf("%q: got %v, want %s and no path", path, err, want)
+		}
+
+		whole := ""
+		if e, ok := errors.AsType[*url.Error](err); ok {
+			whole = e.URL
+		} else if e, ok := errors.AsType[*api.ServiceError](err); ok {
+			whole = e.Detail
+		}
+		if !strings.Contains(whole, "SECRET") {
+			t.Errorf("%q: errors.As got %q, want the whole URL", path, whole)
+		}
+	}
+}
+
+func TestFailedRequestLogsNoPath(t *testing.T) {
+	var log strings.Builder
+	m := newMux(t)
+	m.Logger = slog.New(slog.NewTextHandler(&log, nil))
+	api.HandleFunc(m, "POST /notices", func(context.Context, sharding.Router, string, struct{}) (int, error) {
+		return 0, &url.Error{Op: "Post", URL: "https://chat.test/SECRET", Err: io.EOF}
+	})
+
+	request{"POST", "/notices", "", "", 500, ""}.send(t, m)
+	if got := log.String(); strings.Contains(got, "SECRET") || !strings.Contains(got, "chat.test") {
+		t.Errorf("got the log %s, want only the host", got)
 	}
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/httpapi"
 	"github.com/holdfast-go/holdfast/internal/call/connections"
+	"github.com/holdfast-go/holdfast/internal/encoding/safeurl"
 	"github.com/holdfast-go/holdfast/internal/wait"
 	"github.com/holdfast-go/holdfast/sharding"
 )
@@ -297,7 +298,8 @@ func (c *socketConn) fail(err error) {
 	case outcome == connections.Failed:
 		code = websocket.StatusInternalError
 		c.recordOutcome(err)
-		c.m.Logger.ErrorContext(c.ctx(), "socket failed", slog.String("route", c.request.Pattern), slog.String("error", err.Error()))
+		c.m.Logger.ErrorContext(c.ctx(), "socket failed", slog.String("route", c.request.Pattern),
+			slog.String("error", safeurl.Text(err.Error())))
 	}
 	c.close(code, closeReason(p))
 }

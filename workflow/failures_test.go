@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
+	"net/url"
 	"os"
 	"strings"
 	"sync"
@@ -155,6 +157,57 @@ func TestFailuresAreLoggedAndCounted(t *testing.T) {
 	for _, message := range []string{failed, compensation} {
 		if !strings.Contains(string(template), "FilterPattern: '"+message) {
 			t.Errorf("the ECS template has no filter for %s (%v)", message, err)
+		}
+	}
+}
+
+// No log line has the path of a URL, however the step fails. The function still receives the whole error.
+func TestLogOmitsPathOfURL(t *testing.T) {
+	broken := &url.Error{Op: "Get", URL: "https://chat.test/SECRET?key=SECRET", Err: io.EOF}
+	calls := workflow.New("call", func(ctx context.Context, w *workflow.Run, _ struct{}) (int, error) {
+		option, failure := workflow.GiveUpAfter(2), error(broken)
+		switch w.ID() {
+		case "permanent":
+			failure = workflow.Permanent(broken)
+		case "flattened":
+			failure = errors.New(broken.Error())
+		case "compensation":
+			ctx = w.Always(ctx)
+		case "blocked":
+			option = workflow.Attempts(2)
+		}
+
+		_, err := workflow.Step(ctx, w, "send", func(context.Context) (int, error) {
+			if w.ID() == "panic" {
+				panic(failure)
+			}
+			return 0, failure
+		}, option)
+		if w.ID() == "permanent" && (!errors.Is(err, broken) || !errors.Is(err, io.EOF)) {
+			t.Errorf("got %v, want an error that matches its causes", err)
+		}
+		return 0, err
+	})
+
+	var log failureLog
+	ids := []string{"given-up", "permanent", "flattened", "compensation", "blocked", "panic"}
+	logger := slog.New(slog.NewTextHandler(&log, nil))
+	cfg := holdfasttest.Config{Runs: 1, Nodes: 1, Entities: []sharding.Entity{calls}, Logger: logger}
+	holdfasttest.Run(t, cfg, func(c *holdfasttest.Cluster) {
+		for _, id := range ids {
+			if err := calls.Start(c.Context(), c, id, struct{}{}); err != nil {
+				c.Fatal(err)
+			}
+		}
+		time.Sleep(5 * time.Minute)
+	})
+
+	if got := log.matching("SECRET"); len(got) > 0 {
+		t.Errorf("got the credential in the log: %q", got)
+	}
+	for _, id := range ids {
+		if got := log.matching("entity_id=" + id + " "); !strings.Contains(strings.Join(got, ""), "chat.test") {
+			t.Errorf("%s: got %q, want a line with the host", id, got)
 		}
 	}
 }

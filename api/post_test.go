@@ -153,3 +153,26 @@ func TestFailedRequestLogsNoPath(t *testing.T) {
 		t.Errorf("got the log %s, want only the host", got)
 	}
 }
+
+func TestPostReadsProblemWithoutStatus(t *testing.T) {
+	for _, tt := range []struct{ kind, body, code string }{
+		{"application/problem+json", `{"code":"declined"}`, "declined"},
+		{"application/problem+json; charset=utf-8", `{"status":"402","code":"declined"}`, "declined"},
+		{"application/problem+json", `{"code":"declined","retryable":true}`, "declined"},
+		{"application/problem+json", `{"code":"declined"`, ""},
+		{"application/json", `{"code":"declined"}`, ""},
+	} {
+		provider := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Content-Type", tt.kind)
+			w.WriteHeader(http.StatusPaymentRequired)
+			_, _ = io.WriteString(w, tt.body)
+		}))
+		_, err := api.Post[paid](t.Context(), provider.URL, "k", nil)
+		provider.Close()
+
+		e, ok := errors.AsType[*api.ServiceError](err)
+		if !ok || e.Code != tt.code || e.Detail != tt.body || !isFinal(err) {
+			t.Errorf("%s %s: got %v, want a final error with the code %q and the body", tt.kind, tt.body, err, tt.code)
+		}
+	}
+}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/internal/encoding/safeurl"
+	"github.com/holdfast-go/holdfast/sharding"
 	"github.com/holdfast-go/holdfast/workflow/internal/history"
 )
 
@@ -29,17 +30,19 @@ const (
 // hasFailedUnexpectedly reports whether a workflow has finished with an error that is neither one of the program's
 // rejections nor the result of a cancellation.
 func hasFailedUnexpectedly(h *history.History) bool {
-	if h.End == nil || (h.End.Code != codeOf(ErrFailed) && h.End.Code != codeOf(ErrTooLarge)) {
+	unexpected := []string{codeOf(ErrFailed), codeOf(ErrTooLarge), codeOf(sharding.ErrOtherTenant)}
+	if h.End == nil || !slices.Contains(unexpected, h.End.Code) {
 		return false
 	}
 	if h.Cancel == nil {
 		return true
 	}
 
-	// A function may report its cancellation with any error, so only the failure of a step counts.
+	// A function may report its cancellation with any error, so only the failure of a step or a call counts.
 	var causes []cause
 	_ = json.Unmarshal(h.End.Bytes, &causes) // older histories have no causes
-	return hasCause(causes, ErrFailed) && !hasCause(causes, context.Canceled) && !hasCause(causes, ErrCancelled)
+	failed := hasCause(causes, ErrFailed) || hasCause(causes, sharding.ErrOtherTenant)
+	return failed && !hasCause(causes, context.Canceled) && !hasCause(causes, ErrCancelled)
 }
 
 // isFailedCompensation reports whether r is the error of a step under Always. An outcome's record may lack the name.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"net/http"
 	"net/url"
 	"os"
 	"strings"
@@ -13,6 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-go/holdfast"
+	"github.com/holdfast-go/holdfast/api"
 	"github.com/holdfast-go/holdfast/holdfasttest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/sharding"
@@ -208,6 +211,68 @@ func TestLogOmitsPathOfURL(t *testing.T) {
 	for _, id := range ids {
 		if got := log.matching("entity_id=" + id + " "); !strings.Contains(strings.Join(got, ""), "chat.test") {
 			t.Errorf("%s: got %q, want a line with the host", id, got)
+		}
+	}
+}
+
+// The tenant check rejects a call because of a mistake in the program, so that is not an expected result.
+func TestOtherTenantIsUnexpectedFailure(t *testing.T) {
+	ledgers := persistence.NewState[int]("ledger")
+	book := persistence.Update(ledgers, "book", func(sum, n int) (int, error) { return sum + n, nil },
+		func(sum int) int { return sum })
+	orders := workflow.New("order", func(ctx context.Context, w *workflow.Run, kind string) (int, error) {
+		if kind == "canceled" {
+			_ = w.Sleep(ctx, time.Hour)
+		}
+		sum, err := book.Ask(context.WithoutCancel(ctx), w, "fees", 1)
+		if kind == "handled" {
+			return 0, sharding.Reject("no-fees")
+		}
+		return sum, err
+	})
+	routes := func(n *holdfast.Node) http.Handler {
+		m := api.New(n)
+		m.Caller = func(*http.Request) (api.Caller, error) { return api.Caller{Tenant: "acme"}, nil }
+		api.HandleFunc(m, "POST /{id}", func(ctx context.Context, r sharding.Router, id, kind string) (int, error) {
+			return 0, orders.Start(ctx, r, id, kind)
+		})
+		return m
+	}
+
+	var log failureLog
+	want := map[string]bool{"returned": true, "canceled": true, "handled": false}
+	cfg := holdfasttest.Config{
+		Runs: 1, Nodes: 1, Entities: []sharding.Entity{ledgers, orders}, Handler: routes,
+		Logger:    slog.New(slog.NewTextHandler(&log, nil)),
+		Configure: func(_ int, c *holdfast.Config) { c.StrictTenants = true },
+	}
+	holdfasttest.Run(t, cfg, func(c *holdfasttest.Cluster) {
+		for kind := range want {
+			body := strings.NewReader(`"` + kind + `"`)
+			r, err := http.NewRequestWithContext(c.Context(), http.MethodPost, "http://shop/"+kind, body)
+			if err != nil {
+				c.Fatal(err)
+			}
+			resp, err := c.Client().Do(r)
+			if err != nil {
+				c.Fatal(err)
+			}
+			_ = resp.Body.Close()
+		}
+		if err := orders.Cancel(c.Context(), c, "acme/canceled", "test"); err != nil {
+			c.Fatal(err)
+		}
+
+		time.Sleep(time.Minute)
+		if page, err := orders.List(c.Context(), c, []string{"any"}, workflow.Query{}); page.Failed != 2 {
+			c.Errorf("got %d failures, %v, want 2", page.Failed, err)
+		}
+	})
+
+	lines := strings.Join(log.matching(`"workflow failed"`), "")
+	for kind, logged := range want {
+		if strings.Contains(lines, "acme/"+kind) != logged {
+			t.Errorf("%s: got the lines %q, want logged = %v", kind, lines, logged)
 		}
 	}
 }

@@ -24,6 +24,7 @@ const (
 	writeFor   = 10 * time.Second // a client that reads nothing for this long is disconnected
 	maxAge     = 15 * time.Minute // of a stream; the client then reconnects through the middleware
 	minRetry   = 100 * time.Millisecond
+	leaveRetry = 2 * time.Second // spreads the reconnections of the clients that a node sends away
 	eventTypes = "text/event-stream"
 )
 
@@ -139,7 +140,7 @@ func (m *Mux) stream(w http.ResponseWriter, r *http.Request, f *feed, name strin
 	if err != nil {
 		cancel()
 		left()
-		refuseConnection(w, err)
+		refuseStream(w, r, err)
 		return nil // the registry reports it
 	}
 
@@ -203,6 +204,20 @@ func (c *client) start(r *http.Request) ([]byte, error) {
 	c.position, c.more = u.next, u.more
 	started = err == nil
 	return u.data, err
+}
+
+// refuseStream is like refuseConnection for a stream. An EventSource never reconnects after an error status, so a node
+// that is shutting down sends it an empty stream, and the browser tries again after a short delay.
+func refuseStream(w http.ResponseWriter, r *http.Request, err error) {
+	if !errors.Is(err, connections.ErrDraining) || !strings.Contains(r.Header.Get("Accept"), eventTypes) {
+		refuseConnection(w, err)
+		return
+	}
+
+	w.Header().Set("Content-Type", eventTypes)
+	w.Header().Set("Cache-Control", "no-store")
+	w.Header().Set("Connection", "close")
+	_, _ = w.Write(retryField(leaveRetry)) // it fails only if the client has left
 }
 
 // refuseConnection responds to a client that the node's Sockets have rejected with err.
@@ -293,7 +308,7 @@ func (c *client) run(ctx context.Context, out sink, data []byte) {
 			data = []byte(":\n\n")
 			timer.Reset(min(beatEvery, time.Until(c.end)))
 		case <-c.leave:
-			send(out, retryField(2*time.Second))
+			send(out, retryField(leaveRetry))
 			return
 		case <-ctx.Done(): // the client has disconnected
 			return

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"regexp"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -456,4 +457,26 @@ func TestPatchesOfUnusualDocuments(t *testing.T) {
 		}
 		f.want(tt.want)
 	}
+}
+
+// An EventSource gives up after an error status, so it must get an empty stream that makes it reconnect.
+func TestStreamOnDrainingNode(t *testing.T) {
+	n := startNode(t)
+	m := quietMux(n)
+	api.Handle(m, "GET /tallies/{id}", read)
+	api.Follow(m, "GET /tallies/{id}/events", api.Events(tallies, func(s tally) any { return s },
+		func(e persistence.Recorded[int]) any { return e.Event }))
+	if err := n.Sockets().Drain(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+
+	for _, path := range []string{"/tallies/1", "/tallies/1/events"} {
+		w := record(t.Context(), m, http.MethodGet, path, "", "Accept", "text/event-stream")
+		body, kind := w.Body.String(), w.Header().Get("Content-Type")
+		onlyRetry := regexp.MustCompile(`^retry: \d+\n\n$`).MatchString(body)
+		if w.Code != http.StatusOK || kind != "text/event-stream" || !onlyRetry {
+			t.Errorf("%s: got %d %s %q, want a stream with only a retry field", path, w.Code, kind, body)
+		}
+	}
+	request{"GET", "/tallies/1/events", "", "", 503, `"unavailable"`}.send(t, m) // not an EventSource
 }

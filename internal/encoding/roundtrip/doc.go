@@ -26,7 +26,8 @@
 //     excludes an integer that is encoded as a name and decoded as another integer,
 //     unless it is zero.
 //
-// [Reply] and [Snapshot] adjust these rules.
+// [Reply] and [Snapshot] adjust these rules. [Garbled] looks for methods that damage
+// their value, so that callers can warn about them.
 //
 // # Cost
 //

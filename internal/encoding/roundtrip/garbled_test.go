@@ -1,0 +1,111 @@
+package roundtrip_test
+
+import (
+	"encoding/json"
+	"errors"
+	"net/url"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/holdfast-go/holdfast/internal/encoding/roundtrip"
+)
+
+// textOrObject is like the unions of openai-go. It holds a string, or the text of any other JSON value.
+type textOrObject struct{ OfString string }
+
+func (u *textOrObject) UnmarshalJSON(data []byte) error {
+	if json.Unmarshal(data, &u.OfString) != nil {
+		u.OfString = string(data)
+	}
+	return nil
+}
+
+// centsFromDollars is read as dollars, but written as cents.
+type centsFromDollars int
+
+func (c *centsFromDollars) UnmarshalJSON(data []byte) error {
+	err := json.Unmarshal(data, (*int)(c))
+	*c *= 100
+	return err
+}
+
+// expandable is like the expandable objects of stripe-go. It is read from an ID or from a whole object.
+type expandable struct {
+	ID     string          `json:"id"`
+	Type   string          `json:"object"`
+	Charge *expandedCharge `json:"-"`
+}
+
+type expandedCharge struct {
+	ID     string `json:"id"`
+	Amount int    `json:"amount"`
+}
+
+func (e *expandable) UnmarshalJSON(data []byte) error {
+	if data[0] == '"' {
+		return json.Unmarshal(data, &e.ID)
+	}
+	type plain expandable
+	if err := json.Unmarshal(data, (*plain)(e)); err != nil || e.Type != "charge" {
+		return err
+	}
+	return json.Unmarshal(data, &e.Charge)
+}
+
+// normalizedLink normalizes its URL in two passes, sets a default, and has fields that are not meant to be stored.
+type normalizedLink struct {
+	URL     string          `json:"url"`
+	Scheme  string          `json:"Scheme,omitempty"`
+	Retries int             `json:"retries"`
+	Parsed  *url.URL        `json:"-"`
+	Last    *expandedCharge `json:"-"`
+}
+
+func (l *normalizedLink) UnmarshalJSON(data []byte) (err error) {
+	type plain normalizedLink
+	if err := json.Unmarshal(data, (*plain)(l)); err != nil {
+		return err
+	}
+	l.URL, l.Retries = strings.TrimRight(strings.TrimSpace(strings.ToLower(l.URL)), "/"), max(l.Retries, 3)
+	if l.Parsed, err = url.Parse(strings.TrimSpace(l.URL)); err == nil && l.Scheme != "" {
+		l.Parsed.Scheme = l.Scheme
+	}
+	return err
+}
+
+type panickingDecoder struct{ N int }
+
+func (*panickingDecoder) UnmarshalJSON([]byte) error { panic("unexpected") }
+
+func TestGarbledValuesAreFound(t *testing.T) {
+	type call struct{ Arguments textOrObject }
+	type transaction struct{ Source *expandable }
+	for field, v := range map[string]any{
+		"Calls[].Arguments.OfString": &struct{ Calls []call }{[]call{{textOrObject{"Köln"}}}},
+		"Price":                      struct{ Price centsFromDollars }{5},
+		"Source.Charge":              transaction{&expandable{"ch", "charge", &expandedCharge{"ch", 500}}},
+		"[].Charge":                  map[string]expandable{"decoded": {"ch", "charge", &expandedCharge{ID: "ch"}}},
+	} {
+		if e, ok := errors.AsType[*roundtrip.Error](roundtrip.Garbled(v)); !ok || e.Field != field {
+			t.Errorf("got %v, want an error for the field %s", e, field)
+		}
+	}
+}
+
+func TestHealthyValuesAreNotGarbled(t *testing.T) {
+	for _, v := range []any{
+		nil,
+		(*expandable)(nil),
+		time.Now(),
+		json.RawMessage(`{"a": 1}`),
+		expandable{ID: "not expanded"},
+		struct{ Calls []textOrObject }{},
+		normalizedLink{URL: "HTTPS://Shop.test/a /", Parsed: &url.URL{Host: "stale"}, Last: &expandedCharge{"ch", 1}},
+		panickingDecoder{},
+	} {
+		if err := roundtrip.Garbled(v); err != nil {
+			t.Errorf("got %v, want no error", err)
+		}
+	}
+}

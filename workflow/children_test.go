@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-go/holdfast/holdfasttest"
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/sharding"
 	"github.com/holdfast-go/holdfast/workflow"
@@ -93,6 +94,31 @@ func TestParentGetsDeletedChildResult(t *testing.T) {
 			if err := parent.Replay(history); err != nil {
 				t.Errorf("%s: got %v, want its history to fit", how, err)
 			}
+		}
+	})
+}
+
+func TestTerminateLeavesChildRunning(t *testing.T) {
+	naps := workflow.New("nap", func(ctx context.Context, w *workflow.Run, _ struct{}) (int, error) {
+		return 1, w.Sleep(ctx, time.Minute)
+	})
+	parents := workflow.New("parent", func(ctx context.Context, w *workflow.Run, _ struct{}) (int, error) {
+		return naps.Run(ctx, w, "child", struct{}{})
+	})
+
+	cfg := holdfasttest.Config{Runs: 1, Nodes: 1, Entities: []sharding.Entity{naps, parents}}
+	holdfasttest.Run(t, cfg, func(c *holdfasttest.Cluster) {
+		if err := parents.Start(c.Context(), c, "1", struct{}{}); err != nil {
+			c.Fatal(err)
+		}
+		time.Sleep(time.Second)
+		if err := parents.Terminate(c.Context(), c, "1", "test"); err != nil {
+			c.Fatal(err)
+		}
+
+		time.Sleep(time.Minute)
+		if got, err := naps.Wait(c.Context(), c, "child"); got != 1 || err != nil {
+			c.Errorf("got %d, %v from the child, want 1", got, err)
 		}
 	})
 }

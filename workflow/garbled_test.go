@@ -76,7 +76,8 @@ func storeEverywhere[T any](t *testing.T, v T) []string {
 
 // Each kind of value causes one warning, and the workflows still finish.
 func TestGarbledValuesAreLogged(t *testing.T) {
-	kinds := []string{"signal of agent", "checkpoint of agent", "step of agent"}
+	// The warning about Record identifies the step "ask".
+	kinds := []string{"input of agent", "signal of agent", "ask", "checkpoint of agent", "step of agent", "result of agent"}
 	got := storeEverywhere(t, sdkSource{"ch", &sdkCharge{500}})
 	if len(got) != len(kinds) {
 		t.Fatalf("got the warnings %q, want one for each of %q", got, kinds)

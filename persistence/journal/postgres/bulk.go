@@ -95,7 +95,10 @@ SELECT EXISTS (SELECT FROM held)`
 
 // Bulk returns the operations that Holdfast's own tools use on many streams. Applications do not need it.
 func (s *Store) Bulk() bulk.Access {
-	return bulk.Access{Store: s, Read: s.readStreams, Summarize: s.summarize, Range: s.summarizeRange, Commands: s.commandsByID, Remove: s.removeStreams, Sorted: true, Newest: s.newestEventTime}
+	return bulk.Access{
+		Store: s, Read: s.readStreams, Summarize: s.summarize, Range: s.summarizeRange, Commands: s.commandsByID,
+		Remove: s.removeStreams, Sorted: true, Newest: s.newestEventTime, WatchClaim: s.history.claims.add,
+	}
 }
 
 // eachRow runs a query that contains wantedSQL. It scans each row into targets and calls use.

@@ -108,6 +108,8 @@
 //  13. Unused connections are closed. If the server has reached its connection limit, calls
 //     wait for one of the store's open connections. One is reserved for the claim rows, so other
 //     calls need a second one. Handles from OpenView have separate connections.
+//  14. If the tables are restored or emptied while a cluster runs, the store records a loss of
+//     commits, which stops the nodes. Crashes, maintenance and failovers that lose no event do not.
 package postgres
 
 // Tests for the statements in the package comment:
@@ -132,5 +134,7 @@ package postgres
 //   - Guarantee 12: TestArbiterWhileOtherConnectionsAreBusy
 //   - Guarantee 13: TestIdleConnectionsAreClosed, TestCallsWhenServerIsFull, TestCallsWithTwoConnections,
 //     TestSpareArbiterConnectionIsShared
+//   - Guarantee 14: TestRestoreUnderNodesStopsThem, TestRewindIsLoss, TestServerCrashIsNoRewind,
+//     TestMaintenanceIsNoRewind, TestFailoverIsNoRewind, TestProceduresAreNoRewind
 
 // The tests need a server and the build tag postgres; "make stores" runs them.

@@ -19,8 +19,10 @@ import (
 // server that lacks acknowledged events, streams would fork.
 type history struct {
 	sql statements
-	// knownLoss is the ID of the last loss before Open. It does not change afterwards.
-	knownLoss string
+	// knownLoss is the last loss before Open. It does not change afterwards.
+	knownLoss mark.Loss
+	// claims detects tables that were restored on the same server.
+	claims *claimWatch
 	// timeline is the one that storeTimeline has last stored. It is nil unless a node uses the store.
 	timeline atomic.Pointer[timeline]
 	// markedFormer is set once markFormerPrimary has succeeded.
@@ -74,7 +76,7 @@ func (h *history) start(ctx context.Context, conn *pgx.Conn) error {
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.server, h.knownLoss = server, loss.ID
+	h.server, h.knownLoss = server, loss
 	return nil
 }
 
@@ -98,6 +100,9 @@ func (h *history) check(ctx context.Context, conn *pgx.Conn) error {
 	h.mu.Unlock()
 	if known == "" {
 		return nil
+	}
+	if err := h.claims.check(); err != nil {
+		return err
 	}
 
 	var server string
@@ -132,7 +137,7 @@ func (h *history) checkEvent(ctx context.Context, conn *pgx.Conn, e end) error {
 	err := conn.QueryRow(ctx, h.sql.native, e.stream.Type, e.stream.ID, int64(e.seq), e.time).Scan(&native, &replaced)
 	switch {
 	case errors.Is(err, pgx.ErrNoRows) || replaced:
-		if err := h.recordLoss(ctx, conn, e); err != nil {
+		if err := h.recordLoss(ctx, conn, e.time); err != nil {
 			return fmt.Errorf("%w: recording that it lacks an acknowledged event: %w", ErrMoved, err)
 		}
 		return fmt.Errorf("%w: %w, including event %d of %s/%s: restart the node", ErrMoved, mark.ErrLoss, e.seq, e.stream.Type, e.stream.ID)

@@ -39,7 +39,7 @@ func (h *history) readLoss(ctx context.Context, conn querier) (mark.Loss, uint64
 }
 
 // isNew reports whether a loss was recorded after the store was opened.
-func (h *history) isNew(loss mark.Loss) bool { return loss.ID != "" && loss.ID != h.knownLoss }
+func (h *history) isNew(loss mark.Loss) bool { return loss.ID != "" && loss.ID != h.knownLoss.ID }
 
 // checkLoss returns an error if any node has recorded a loss since the store was opened.
 func (h *history) checkLoss(ctx context.Context, conn querier) error {
@@ -50,17 +50,23 @@ func (h *history) checkLoss(ctx context.Context, conn querier) error {
 	return err
 }
 
-// recordLoss records that the server lacks an event, unless another connection has already recorded this loss.
-// It also revokes all tokens, so that no node can continue with the state that it has cached.
-func (h *history) recordLoss(ctx context.Context, conn *pgx.Conn, lost end) error {
+// recordLoss records that the server lacks commits, unless another connection has already recorded this loss. The
+// period starts at the newest event before lostAt, which is in Unix nanoseconds. recordLoss also revokes all tokens, so
+// that no node can continue with the state that it has cached.
+func (h *history) recordLoss(ctx context.Context, conn *pgx.Conn, lostAt int64) error {
+	// A restore can bring back the record of a loss that precedes the known one.
 	earlier, version, err := h.readLoss(ctx, conn)
-	if err != nil || h.isNew(earlier) {
+	if err != nil || (h.isNew(earlier) && !earlier.To.Before(h.knownLoss.To)) {
 		return err
 	}
+
 	loss := mark.Loss{ID: rand.Text(), To: time.Now().UTC()}
+	if loss.To.Before(h.knownLoss.To) { // a clock was wrong, and the check above must accept this record
+		loss.To = h.knownLoss.To
+	}
 	if earlier.Open() {
 		loss.From = earlier.From
-	} else if loss.From, err = h.newestBefore(ctx, conn, lost.time); err != nil {
+	} else if loss.From, err = h.newestBefore(ctx, conn, lostAt); err != nil {
 		return err
 	}
 
@@ -103,11 +109,14 @@ func (s *Store) newestEventTime(ctx context.Context) (at time.Time, err error) {
 }
 
 // CheckHistory returns an error that wraps [ErrMoved] if any node has detected, since the store was opened, that
-// a failover has lost acknowledged commits. The store then rejects reads and appends, because the state that its
-// callers have cached may be invalid. A node calls CheckHistory every few seconds.
+// a failover or a restore has lost acknowledged commits. The store then rejects reads and appends, because the state
+// that its callers have cached may be invalid. A node calls CheckHistory every few seconds.
 func (s *Store) CheckHistory(ctx context.Context) error {
 	return s.withConn(ctx, s.arbiter, "check history", func(ctx context.Context, conn *pgxpool.Conn) error {
-		err := s.history.checkLoss(ctx, conn)
+		err := s.history.recordRewind(ctx, conn.Conn())
+		if err == nil {
+			err = s.history.checkLoss(ctx, conn)
+		}
 		if errors.Is(err, mark.ErrLoss) {
 			s.pool.Reset()
 			s.committer.pool.Reset()

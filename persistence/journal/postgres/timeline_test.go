@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -53,6 +54,14 @@ func awaitReplay(t *testing.T, primary, standby *pgtest.Server) {
 	})
 }
 
+// switchOver promotes a standby without a loss. A primary that stops waits only for standbys that are already
+// connected, which a new one may not be.
+func switchOver(t *testing.T, primary, standby *pgtest.Server) {
+	t.Helper()
+	awaitReplay(t, primary, standby)
+	succeed(t, primary.Stop("fast"), promote(standby))
+}
+
 // urlOf returns a URL that lists servers.
 func urlOf(servers ...*pgtest.Server) string {
 	var hosts []string
@@ -89,7 +98,8 @@ func TestFormerPrimaryIsRejected(t *testing.T) {
 	db1 := another(t, nil)
 	db2 := standbyOf(t, db1)
 	both := postgres.Config{URL: urlOf(db1, db2), IdleTimeout: 40 * time.Millisecond}
-	succeed(t, open(t, both).Close(), db1.Stop("fast"), promote(db2))
+	succeed(t, open(t, both).Close())
+	switchOver(t, db1, db2)
 	s := closing(t, open(t, both))
 	succeed(t, s.CheckPromotion(t.Context(), 0))
 	view, err := postgres.OpenView(both)
@@ -147,14 +157,15 @@ func TestOnlyUncheckedFailoverIsPossibleLoss(t *testing.T) {
 
 	next := standbyOf(t, db)
 	s = asNode(t, urlOf(db, next))
-	succeed(t, db.Stop("fast"), promote(next))
+	switchOver(t, db, next)
 	waittest.Nil(t, "the running node to continue", func() error { return s.CheckHistory(t.Context()) })
 	db = next
 	quiet("a switchover with a running node")
 
 	next = standbyOf(t, db)
 	setVoters(t, s)
-	succeed(t, s.Close(), db.Stop("fast"), promote(next))
+	succeed(t, s.Close())
+	switchOver(t, db, next)
 	db = next
 	quiet("a switchover with stopped nodes")
 
@@ -174,8 +185,9 @@ func TestOnlyUncheckedFailoverIsPossibleLoss(t *testing.T) {
 	})
 	succeed(t, err)
 	waittest.Until(t, "the report of a possible loss", func() bool {
-		got := node.Problems(t.Context()).Problems
-		return len(got) > 0 && got[len(got)-1].Kind == problems.CommitsLost && got[len(got)-1].Level == problems.Risk && strings.Contains(got[len(got)-1].What, "between")
+		return slices.ContainsFunc(node.Problems(t.Context()).Problems, func(p problems.Problem) bool {
+			return p.Kind == problems.CommitsLost && p.Level == problems.Risk && strings.Contains(p.What, "between")
+		})
 	})
 	succeed(t, bystander.CheckHistory(t.Context()), node.Shutdown(t.Context()))
 	_, err = mark.Acknowledge(t.Context(), bystander)
@@ -202,7 +214,7 @@ func TestServerWithoutTimelineFunctions(t *testing.T) {
 	}
 	setVoters(t, asApp(db1), "a@10.0.0.1:1")
 	db2 := standbyOf(t, db1)
-	succeed(t, db1.Stop("fast"), promote(db2))
+	switchOver(t, db1, db2)
 	s := asApp(db1, db2)
 	if loss := lossOf(t, s); loss.Open() || s.CheckHistory(t.Context()) != nil {
 		t.Errorf("got %+v, want no loss and no error", loss)

@@ -50,6 +50,8 @@ type firing struct {
 	// underWay counts the reminders that have not finished, including the slow ones.
 	underWay atomic.Int64
 	wg       sync.WaitGroup
+	// indexLog and outageLog limit the warnings about indexes, and about reminders that lack the store.
+	indexLog, outageLog logLimit
 	// polled is the start of the current polling interval.
 	polled time.Time
 	// hosted are the node's valid shards at the time scanned, when local had the counters served and withdrawn.
@@ -212,7 +214,7 @@ func (f *firing) maintain(ctx context.Context, s sharding.LocalShard, x *Index) 
 		if fenced, ok := errors.AsType[*journal.FencedError](err); ok {
 			s.Stop(fenced)
 		} else if err != nil && ctx.Err() == nil {
-			f.cfg.Logger.WarnContext(ctx, "index of reminders cannot be read, retrying", slog.Int("shard", s.Shard), slog.Any("error", err))
+			f.indexLog.warn(ctx, f.cfg.Logger, "index of reminders cannot be read, retrying", slog.Int("shard", s.Shard), slog.Any("error", err))
 		}
 		x.mu.Lock()
 		x.busy = false
@@ -261,11 +263,22 @@ func (f *firing) fire(ctx context.Context, x *Index, id string) {
 		cancel()
 		failures, next := x.endFiring(id, f.cfg.Now().UnixMilli(), err, kept)
 		if err != nil && ctx.Err() == nil {
-			f.cfg.Logger.WarnContext(ctx, "reminder failed, retrying", slog.String("entity_id", id), slog.Int("attempt", failures), slog.Any("error", err))
+			f.logFailure(ctx, id, failures, err)
 		}
 		leave()
 		f.wakeFor(next)
 	})
+}
+
+// logFailure logs a failed reminder. It limits only the failures that the store has caused, which affect all entities.
+func (f *firing) logFailure(ctx context.Context, id string, attempt int, err error) {
+	const message = "reminder failed, retrying"
+	attrs := []slog.Attr{slog.String("entity_id", id), slog.Int("attempt", attempt), slog.Any("error", err)}
+	if errors.Is(err, journal.ErrUnavailable) || errors.Is(err, journal.ErrUnknown) {
+		f.outageLog.warn(ctx, f.cfg.Logger, message, attrs...)
+		return
+	}
+	f.cfg.Logger.LogAttrs(ctx, slog.LevelWarn, message, attrs...)
 }
 
 // dropUnhosted drops the indexes of shards that the node no longer has.

@@ -4,12 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/holdfasttest"
 	"github.com/holdfast-go/holdfast/internal/call/rerun"
+	"github.com/holdfast-go/holdfast/persistence/journal/memory"
 	"github.com/holdfast-go/holdfast/schedule"
 	"github.com/holdfast-go/holdfast/sharding"
 )
@@ -32,4 +36,39 @@ func TestFailingScheduleOnNode(t *testing.T) {
 			}
 		}
 	})
+}
+
+// A schedule that has run with a clock 400 days ahead is reported and not repeated. A new name lets it run again.
+func TestScheduleAfterWrongClock(t *testing.T) {
+	store, seed := memory.New(), uint64(0)
+	runWith := func(name string, ahead time.Duration, wantRuns int64, wantProblem string) {
+		var runs atomic.Int64
+		job := schedule.New(name, "*/5 * * * *", "UTC", func(context.Context, sharding.Router, time.Time) error {
+			runs.Add(1)
+			return nil
+		})
+
+		seed++ // so that the node gets a new ID
+		holdfasttest.Run(t, holdfasttest.Config{
+			Runs: 1, Seed: seed, Nodes: 1, Entities: []sharding.Entity{job},
+			Configure: func(_ int, c *holdfast.Config) { c.Journal = store },
+			Setup: func(context.Context, *holdfasttest.Env) error { // every virtual clock starts at the same time
+				time.Sleep(ahead)
+				return nil
+			},
+		}, func(c *holdfasttest.Cluster) {
+			time.Sleep(6 * time.Minute)
+			var got string
+			for _, p := range c.Node(0).Problems(c.Context()).Problems {
+				got += p.What + ": " + p.Do
+			}
+			if runs.Load() != wantRuns || !strings.Contains(got, wantProblem) || (got == "") != (wantProblem == "") {
+				c.Errorf("%s: got %d runs and the problems %q, want %d and %q", name, runs.Load(), got, wantRuns, wantProblem)
+			}
+		})
+	}
+
+	runWith("job", 400*24*time.Hour, 1, "")
+	runWith("job", 0, 0, "does not run until 2001-02-04T00:10:00Z: check the clocks")
+	runWith("job-2", time.Hour, 1, "")
 }

@@ -12,6 +12,10 @@ import (
 // TypePrefix precedes a schedule's name in the name of its daemon.
 const TypePrefix = "schedule/"
 
+// AheadPrefix starts the cause in the background failure of a schedule whose progress is in the future. The time
+// of its next run follows.
+const AheadPrefix = "its progress is ahead of the clock, so it does not run until "
+
 // ErrRejected is wrapped by the error of an operation that is not allowed in the schedule's current state.
 var ErrRejected = sharding.Reject("schedule-operation-rejected")
 

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-go/holdfast/cluster"
 	"github.com/holdfast-go/holdfast/observe"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
@@ -51,6 +52,23 @@ func TestStoreRejectionDiffersFromOutage(t *testing.T) {
 		}
 		if got != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+func TestOnlyRejectedClaimIsProblem(t *testing.T) {
+	for cause, want := range map[error]int{
+		errors.New("database or disk is full"): 1, context.DeadlineExceeded: 0, journal.ErrUnknown: 0, journal.ErrSlow: 0,
+	} {
+		w := &Watch{pace: &pace{}, cfg: Config{
+			Journal: memory.New(), Lag: func() observe.JournalLag { return observe.JournalLag{} }, StoreSays: func() error { return nil },
+			ClaimError: func() error { return fmt.Errorf("%w: %w", journal.ErrUnavailable, cause) },
+		}}
+		if got := w.checkStore(t.Context(), time.Now()); len(got) != want {
+			t.Errorf("%v: got %+v, want %d problems", cause, got, want)
+		}
+		if got := w.Explain(cluster.ErrLostQuorum); strings.Count(got.Error(), cause.Error()) != want || !errors.Is(got, cluster.ErrLostQuorum) {
+			t.Errorf("%v: got %v, want ErrLostQuorum with %d causes", cause, got, want)
 		}
 	}
 }

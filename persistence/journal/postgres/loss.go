@@ -113,7 +113,8 @@ func (s *Store) newestEventTime(ctx context.Context) (at time.Time, err error) {
 // that its callers have cached may be invalid. A node calls CheckHistory every few seconds.
 func (s *Store) CheckHistory(ctx context.Context) error {
 	return s.withConn(ctx, s.arbiter, "check history", func(ctx context.Context, conn *pgxpool.Conn) error {
-		err := s.history.recordRewind(ctx, conn.Conn())
+		rewound := s.history.claims.check() // first, so that it is returned only after it was recorded
+		err := cmp.Or(s.history.recordRewind(ctx, conn.Conn()), rewound)
 		if err == nil {
 			err = s.history.checkLoss(ctx, conn)
 		}

@@ -36,9 +36,20 @@ SELECT coalesce(generation, 0), coalesce(owner, ''), voters, coalesce(version, 0
 FROM (SELECT) one LEFT JOIN holdfast.claim ON cluster = $1`
 	// clockMargin allows for differences between the clocks of the nodes.
 	clockMargin = time.Second
+	rewindGuide = "docs/how-to/recover-from-a-disaster.md#restore-under-running-nodes"
 )
 
 var errRewound = errors.New("the tables were restored, emptied or hidden by row-level security while this node ran")
+
+// rewindError is the error of a store that has detected a rewind. Like any loss of commits, it matches [ErrMoved], whose
+// text would be misleading here.
+type rewindError struct{}
+
+// Error implements error.
+func (rewindError) Error() string { return errRewound.Error() + ": see " + rewindGuide }
+
+// Unwrap returns the errors that callers test for.
+func (rewindError) Unwrap() []error { return []error{ErrMoved, mark.ErrLoss} }
 
 // A sighting is the result of one read of a claim row.
 type sighting struct {
@@ -114,10 +125,10 @@ func (w *claimWatch) record(cluster string, earlier, now sighting) bool {
 	return false
 }
 
-// check returns an error that wraps mark.ErrLoss if any row has shown a rewind.
+// check returns a rewindError if any row has shown a rewind.
 func (w *claimWatch) check() error {
 	if w.rewound.Load() != nil {
-		return fmt.Errorf("%w: %w", mark.ErrLoss, errRewound)
+		return rewindError{}
 	}
 	return nil
 }
@@ -140,7 +151,7 @@ func (s *Store) readClaim(ctx context.Context, conn *pgx.Conn, cluster string) (
 	if s.history.claims.record(cluster, earlier, now) {
 		s.cfg.Logger.ErrorContext(ctx, "journal tables were restored, emptied or hidden while the cluster was running",
 			slog.Uint64("claim_version", now.version), slog.Uint64("earlier_claim_version", earlier.version),
-			slog.String("remedy", "see docs/how-to/recover-from-a-disaster.md#tables-changed-under-running-nodes"))
+			slog.String("remedy", "see "+rewindGuide))
 		s.pool.Reset() // new connections for reads and appends are rejected
 		s.committer.pool.Reset()
 	}

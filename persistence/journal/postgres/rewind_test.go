@@ -182,8 +182,8 @@ func TestRewindIsLoss(t *testing.T) {
 
 			rewind(t, url, restore)
 			_ = appendOne(t.Context(), s, adding(token, "b", 0, "before the detection")) // it may be fenced
-			if err := probe(t.Context(), s); !errors.Is(err, mark.ErrLoss) {
-				t.Fatalf("got %v, want ErrLoss", err)
+			if err := probe(t.Context(), s); !errors.Is(err, mark.ErrLoss) || !errors.Is(err, postgres.ErrMoved) {
+				t.Fatalf("got %v, want ErrLoss and ErrMoved", err)
 			}
 			if err := appendOne(t.Context(), s, adding(token, "a", 2, "3")); err == nil || readable(s) {
 				t.Errorf("got %v, want neither appends nor reads", err)

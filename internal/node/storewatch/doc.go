@@ -9,7 +9,10 @@
 // journal.ErrSlow (TestSlowStoreIsNotLost).
 //
 // Run returns immediately if the journal has moved to another store, or if any node has detected that the
-// store has lost commits. Stopping discards all state that the node has cached.
+// store has lost commits. Stopping discards all state that the node has cached. While Run is running, a PostgreSQL
+// store also treats a restore of its tables as such a loss.
+//
+// The checks change no row, so they succeed on a full store. [Store.ClaimError] reports that case.
 //
 // # Guarantees
 //

@@ -64,7 +64,7 @@ func (s sighting) precedes(other sighting) bool {
 	return other.running && s.server == other.server && s.version < other.version
 }
 
-// claimWatch holds what a store has read of the claim rows of its running nodes.
+// claimWatch stores the latest sighting of each cluster that has a running node on this store.
 type claimWatch struct {
 	// rewound is the last sighting before the first rewind, or nil. It is never cleared.
 	rewound atomic.Pointer[sighting]

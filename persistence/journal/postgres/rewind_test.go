@@ -55,7 +55,7 @@ func renew(t *testing.T, s *postgres.Store) {
 	}
 }
 
-// probe makes the calls of a node's health check.
+// probe checks a store like a running node.
 func probe(ctx context.Context, s *postgres.Store) error {
 	if _, err := s.ReadClaim(ctx, "bank"); err != nil {
 		return err

@@ -1,8 +1,6 @@
 package reminders
 
 import (
-	"context"
-	"log/slog"
 	"sync"
 	"time"
 )
@@ -16,13 +14,6 @@ type logLimit struct {
 	mu      sync.Mutex
 	next    time.Time
 	omitted int
-}
-
-// warn logs a warning with the number of omitted ones, unless it has logged one within warnEvery.
-func (l *logLimit) warn(ctx context.Context, log *slog.Logger, message string, attrs ...slog.Attr) {
-	if omitted, ok := l.admit(time.Now()); ok {
-		log.LogAttrs(ctx, slog.LevelWarn, message, append(attrs, slog.Int("omitted", omitted))...)
-	}
 }
 
 // admit reports whether to log a warning, and how many were omitted since the previous one.

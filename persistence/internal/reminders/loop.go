@@ -214,7 +214,10 @@ func (f *firing) maintain(ctx context.Context, s sharding.LocalShard, x *Index) 
 		if fenced, ok := errors.AsType[*journal.FencedError](err); ok {
 			s.Stop(fenced)
 		} else if err != nil && ctx.Err() == nil {
-			f.indexLog.warn(ctx, f.cfg.Logger, "index of reminders cannot be read, retrying", slog.Int("shard", s.Shard), slog.Any("error", err))
+			if omitted, ok := f.indexLog.admit(time.Now()); ok {
+				f.cfg.Logger.WarnContext(ctx, "index of reminders cannot be read, retrying",
+					slog.Int("shard", s.Shard), slog.Any("error", err), slog.Int("omitted", omitted))
+			}
 		}
 		x.mu.Lock()
 		x.busy = false
@@ -272,13 +275,16 @@ func (f *firing) fire(ctx context.Context, x *Index, id string) {
 
 // logFailure logs a failed reminder. It limits only the failures that the store has caused, which affect all entities.
 func (f *firing) logFailure(ctx context.Context, id string, attempt int, err error) {
-	const message = "reminder failed, retrying"
 	attrs := []slog.Attr{slog.String("entity_id", id), slog.Int("attempt", attempt), slog.Any("error", err)}
 	if errors.Is(err, journal.ErrUnavailable) || errors.Is(err, journal.ErrUnknown) {
-		f.outageLog.warn(ctx, f.cfg.Logger, message, attrs...)
-		return
+		omitted, ok := f.outageLog.admit(time.Now())
+		if !ok {
+			return
+		}
+		attrs = append(attrs, slog.Int("omitted", omitted))
 	}
-	f.cfg.Logger.LogAttrs(ctx, slog.LevelWarn, message, attrs...)
+
+	f.cfg.Logger.LogAttrs(ctx, slog.LevelWarn, "reminder failed, retrying", attrs...)
 }
 
 // dropUnhosted drops the indexes of shards that the node no longer has.

@@ -74,6 +74,38 @@ func (l *normalizedLink) UnmarshalJSON(data []byte) (err error) {
 	return err
 }
 
+// stamped records when it was decoded, so its excluded field differs in each pass.
+type stamped struct {
+	Name  string `json:"name"`
+	Stamp *stamp `json:"-"`
+}
+
+type stamp struct {
+	At     time.Time
+	Source string
+}
+
+func (s *stamped) UnmarshalJSON(data []byte) error {
+	type plain stamped
+	s.Stamp = &stamp{At: time.Now()}
+	return json.Unmarshal(data, (*plain)(s))
+}
+
+// station is part of a graph whose cycles are not encoded.
+type station struct {
+	Link  normalizedLink
+	Next  stationCount
+	Depot depot `json:",omitzero"`
+}
+
+type stationCount []*station
+
+func (s stationCount) MarshalJSON() ([]byte, error) { return json.Marshal(make([]*int, len(s))) }
+
+type depot struct{ Left, Right *station }
+
+func (depot) IsZero() bool { return true }
+
 type panickingDecoder struct{ N int }
 
 func (*panickingDecoder) UnmarshalJSON([]byte) error { panic("unexpected") }
@@ -102,8 +134,21 @@ func TestHealthyValuesAreNotGarbled(t *testing.T) {
 		expandable{ID: "not expanded"},
 		struct{ Calls []textOrObject }{},
 		normalizedLink{URL: "HTTPS://Shop.test/a /", Parsed: &url.URL{Host: "stale"}, Last: &expandedCharge{"ch", 1}},
+		stamped{"a", &stamp{}},
 		panickingDecoder{},
 	} {
+		if err := roundtrip.Garbled(v); err != nil {
+			t.Errorf("got %v, want no error", err)
+		}
+	}
+}
+
+// An endless recursion would overflow the stack, which stops the process.
+func TestCyclesAreNotFollowed(t *testing.T) {
+	ring, omitted := &station{}, &station{}
+	ring.Next = stationCount{ring, ring}
+	omitted.Depot = depot{omitted, omitted}
+	for _, v := range []*station{ring, omitted} {
 		if err := roundtrip.Garbled(v); err != nil {
 			t.Errorf("got %v, want no error", err)
 		}

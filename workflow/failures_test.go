@@ -170,7 +170,7 @@ func TestLogOmitsPathOfURL(t *testing.T) {
 	calls := workflow.New("call", func(ctx context.Context, w *workflow.Run, _ struct{}) (int, error) {
 		option, failure := workflow.GiveUpAfter(2), error(broken)
 		switch w.ID() {
-		case "permanent":
+		case "permanent", "function-panic":
 			failure = workflow.Permanent(broken)
 		case "flattened":
 			failure = errors.New(broken.Error())
@@ -189,11 +189,14 @@ func TestLogOmitsPathOfURL(t *testing.T) {
 		if w.ID() == "permanent" && (!errors.Is(err, broken) || !errors.Is(err, io.EOF)) {
 			t.Errorf("got %v, want an error that matches its causes", err)
 		}
+		if w.ID() == "function-panic" {
+			panic(err)
+		}
 		return 0, err
 	})
 
 	var log failureLog
-	ids := []string{"given-up", "permanent", "flattened", "compensation", "blocked", "panic"}
+	ids := []string{"given-up", "permanent", "flattened", "compensation", "blocked", "panic", "function-panic"}
 	logger := slog.New(slog.NewTextHandler(&log, nil))
 	cfg := holdfasttest.Config{Runs: 1, Nodes: 1, Entities: []sharding.Entity{calls}, Logger: logger}
 	holdfasttest.Run(t, cfg, func(c *holdfasttest.Cluster) {

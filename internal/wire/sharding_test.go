@@ -50,6 +50,23 @@ func TestHandWrittenCallsReadLikeGeneratedOnes(t *testing.T) {
 	}
 }
 
+// A decoder that does not know the claim, such as the previous release's, skips it.
+func TestCallWithClaim(t *testing.T) {
+	h := CallHeader{Type: "account", Entity: "a", Method: "deposit", Claim: "* #2"}
+	b := AppendCall(nil, &h, []byte("payload"))
+	if got, err := DecodeShardRequest(b); err != nil || string(got.Claim) != h.Claim {
+		t.Errorf("got the claim %q and %v, want %q", got.Claim, err, h.Claim)
+	}
+
+	var q shardingv1.Request
+	if err := proto.Unmarshal(b, &q); err != nil || string(q.GetPayload()) != "payload" {
+		t.Errorf("the generated decoder got %v and %v", &q, err)
+	}
+	if len(q.ProtoReflect().GetUnknown()) == 0 {
+		t.Errorf("sharding.proto uses the number %d for another field", requestClaim)
+	}
+}
+
 func TestCallersTravelWithinABound(t *testing.T) {
 	slowtest.Skip(t)
 	var chain []byte

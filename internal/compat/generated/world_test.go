@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"reflect"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -140,6 +141,9 @@ func run(t *testing.T, p *program, changes bool) *world {
 		}
 		if p.latency > 0 {
 			c.Journal = store
+		}
+		if *strict { // by name, because this package is also compiled with the previous release
+			reflect.ValueOf(c).Elem().FieldByName("StrictRequests").SetBool(true)
 		}
 		c.Observe.NoMetrics = true
 		c.Bootstrap.StableMargin = 100 * time.Millisecond

@@ -22,6 +22,9 @@ func FileURL(path string) string {
 // File returns the path of the file that a sqlite:// URL refers to. For example, it returns
 // "/a b.db" for sqlite:///a%20b.db. ok is false for the URLs of other stores.
 //
+// On Windows, sqlite:///C:/data/a.db, sqlite://C:/data/a.db and sqlite://C:\data\a.db refer to
+// the same file, and sqlite:////server/share/a.db refers to a UNC path.
+//
 // Escaping special characters in the URL is optional. If a file exists at the path exactly
 // as written, File returns that path without decoding it. This rule keeps URLs from early
 // releases working, because those releases did not decode paths.
@@ -33,21 +36,31 @@ func File(text string) (path string, ok bool) {
 // decodePath is like File, but treats parameters as part of the path.
 func decodePath(text string) (path string, ok bool) {
 	if literal, ok := strings.CutPrefix(text, schemeSQLite); ok && exists(literal) {
-		return filepath.FromSlash(literal), true
+		return localPath(literal), true
 	}
 	literal, ok := strings.CutPrefix(trimLine(text), schemeSQLite)
 	if !ok {
 		return "", false
 	}
 	path, err := url.PathUnescape(literal)
+	literal, path = localPath(literal), localPath(path)
 	if err != nil || exists(literal) || (exists(filepath.Dir(literal)) && !exists(filepath.Dir(path))) {
 		path = literal // the URL may have an unescaped path of a folder
 	}
-	return filepath.FromSlash(path), true
+	return path, true
+}
+
+// localPath converts the path of a URL to a path of this system. On Windows, it removes the slash
+// before a drive letter.
+func localPath(path string) string {
+	if rest, ok := strings.CutPrefix(path, "/"); ok && len(filepath.VolumeName(rest)) == len("C:") {
+		path = rest
+	}
+	return filepath.FromSlash(path)
 }
 
 func exists(path string) bool {
-	_, err := os.Stat(filepath.FromSlash(path))
+	_, err := os.Stat(localPath(path))
 	return path != "" && err == nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -36,6 +37,14 @@ func made(t *testing.T, dir, text string) string {
 	return strings.Join(names, "|")
 }
 
+// skipInvalidName skips a test whose file name the system does not allow.
+func skipInvalidName(t *testing.T, name string) {
+	t.Helper()
+	if runtime.GOOS == "windows" && strings.ContainsAny(name, "?\r") {
+		t.Skipf("Windows does not allow the file name %q", name)
+	}
+}
+
 func TestFileURLResolvesToPath(t *testing.T) {
 	slowtest.Skip(t)
 	for text, want := range map[string]string{
@@ -52,6 +61,7 @@ func TestFileURLResolvesToPath(t *testing.T) {
 		"from-a-file.db\r\n": "from-a-file.db",
 	} {
 		t.Run("", func(t *testing.T) {
+			skipInvalidName(t, want)
 			dir := t.TempDir()
 			if got := made(t, dir, "sqlite://"+dir+"/"+text); got != want {
 				t.Errorf("%q: got file %q, want %q", text, got, want)
@@ -67,13 +77,16 @@ func TestFileURLResolvesToPath(t *testing.T) {
 // The first releases took the text as it was for the path.
 func TestFileNameResemblingEscapeIsFound(t *testing.T) {
 	for _, name := range []string{"a%20b.db", "bank.db?mode=rwc", "bank.db\r"} {
-		dir := t.TempDir()
-		if err := os.WriteFile(filepath.Join(dir, name), nil, 0o600); err != nil {
-			t.Fatal(err)
-		}
-		if got := made(t, dir, "sqlite://"+dir+"/"+name); got != name {
-			t.Errorf("got files %q, want only %q", got, name)
-		}
+		t.Run("", func(t *testing.T) {
+			skipInvalidName(t, name)
+			dir := t.TempDir()
+			if err := os.WriteFile(filepath.Join(dir, name), nil, 0o600); err != nil {
+				t.Fatal(err)
+			}
+			if got := made(t, dir, "sqlite://"+dir+"/"+name); got != name {
+				t.Errorf("got files %q, want only %q", got, name)
+			}
+		})
 	}
 
 	dir := filepath.Join(t.TempDir(), "a%20b")
@@ -86,11 +99,14 @@ func TestFileNameResemblingEscapeIsFound(t *testing.T) {
 }
 
 func TestTheURLOfAFileNamesIt(t *testing.T) {
-	for _, name := range []string{"a b.db", "a%20b.db", "a?b#c.db", "100%.db"} {
-		dir := t.TempDir()
-		if got := made(t, dir, open.FileURL(filepath.Join(dir, name))); got != name {
-			t.Errorf("got file %q, want %q", got, name)
-		}
+	for _, name := range []string{"a b.db", "a%20b.db", "a?b#c.db", "100%.db", "Zoë #1.db"} {
+		t.Run("", func(t *testing.T) {
+			skipInvalidName(t, name)
+			dir := t.TempDir()
+			if got := made(t, dir, open.FileURL(filepath.Join(dir, name))); got != name {
+				t.Errorf("got file %q, want %q", got, name)
+			}
+		})
 	}
 }
 

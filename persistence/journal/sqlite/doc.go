@@ -67,6 +67,9 @@
 // the connection. If a group encounters a damaged row, the store retries each of its
 // appends separately.
 //
+// A large erasure needs a temporary file. If no temporary directory is writable, as in some
+// container images, it fails with journal.ErrUnavailable. Set TMPDIR to a writable directory.
+//
 // A process that is frozen (SIGSTOP) while it writes holds the lock of the file. Other writers
 // get journal.ErrUnavailable after BusyTimeout, until that process resumes or exits. Reads
 // still work.

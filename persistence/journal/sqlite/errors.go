@@ -36,7 +36,16 @@ func unavailableError(what string, err error) error {
 	case lib.SQLITE_READONLY, lib.SQLITE_PERM, lib.SQLITE_CANTOPEN:
 		err = fmt.Errorf("%w: %w: correct the permissions of the file and of its directory", journal.ErrRefused, err)
 	}
-	return fmt.Errorf("%w: %s: %w", journal.ErrUnavailable, what, err)
+	return fmt.Errorf("%w: %s: %w", journal.ErrUnavailable, what, explainTempDir(err))
+}
+
+// explainTempDir adds the remedy if SQLite has found no directory for its temporary files, which large statements
+// need. SQLite's own message is only "disk I/O error".
+func explainTempDir(err error) error {
+	if e, ok := errors.AsType[*sqlite.Error](err); ok && e.Code() == lib.SQLITE_IOERR_GETTEMPPATH {
+		return fmt.Errorf("%w: SQLite needs a temporary file: set TMPDIR to a writable directory", err)
+	}
+	return err
 }
 
 // notWritten reports whether a failed COMMIT has certainly written nothing, because SQLite refused before it

@@ -12,3 +12,6 @@ func processAttributes() *syscall.SysProcAttr {
 }
 
 func terminate(p *os.Process) error { return p.Signal(syscall.SIGTERM) }
+
+// killWithParent does nothing, because processAttributes already has that effect.
+func killWithParent(int) (release func(), err error) { return func() {}, nil }

@@ -1,8 +1,9 @@
-//go:build !unix
+//go:build !unix && !windows
 
 package supervisor
 
 import (
+	"errors"
 	"os"
 	"syscall"
 )
@@ -11,3 +12,5 @@ func processAttributes() *syscall.SysProcAttr { return nil }
 
 // terminate kills the process, because this platform has no signal that it could handle.
 func terminate(p *os.Process) error { return p.Kill() }
+
+func killWithParent(int) (release func(), err error) { return nil, errors.ErrUnsupported }

@@ -12,3 +12,6 @@ import (
 func processAttributes() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
 
 func terminate(p *os.Process) error { return p.Signal(syscall.SIGTERM) }
+
+// killWithParent kills a process if this process exits before it has called release.
+func killWithParent(pid int) (release func(), err error) { return startGuard(pid) }

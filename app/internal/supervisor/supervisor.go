@@ -283,6 +283,11 @@ func (s *Supervisor) runOnce(ctx context.Context, n Node) (code int, err error) 
 
 	pid := cmd.Process.Pid
 	s.cfg.Logger.InfoContext(ctx, "node started", slog.String("node", n.Name), slog.Int("pid", pid))
+	if release, err := killWithParent(pid); err != nil {
+		s.cfg.Logger.WarnContext(ctx, "node may outlive this process", slog.String("node", n.Name), slog.Any("err", err))
+	} else {
+		defer release()
+	}
 	if s.cfg.Started != nil {
 		s.cfg.Started(n.Name, pid)
 	}

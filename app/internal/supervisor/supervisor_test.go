@@ -1,5 +1,3 @@
-//go:build unix
-
 package supervisor
 
 import (
@@ -11,6 +9,7 @@ import (
 	"net"
 	"os"
 	"os/signal"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -56,7 +55,8 @@ func child(role string) int {
 		fmt.Print("one\ntwo\r\n\n", strings.Repeat("x", maxLine+1), "\nopen end")
 		return 0
 	case "parent":
-		s, err := New(Config{Nodes: []Node{fake("n", "calls")}, Output: NewOutput(os.Stdout, 0)})
+		started := func(string, int) { fmt.Println("started") }
+		s, err := New(Config{Nodes: []Node{fake("n", "calls")}, Output: NewOutput(os.Stdout, 0), Started: started})
 		if err == nil {
 			err = s.Run(context.Background())
 		}
@@ -171,9 +171,25 @@ func (r *running) wait(t *testing.T) error {
 	}
 }
 
-func alive(pid int) bool { return syscall.Kill(pid, 0) == nil }
+func skipWithoutSignals(t *testing.T) {
+	t.Helper()
+	if runtime.GOOS == "windows" {
+		t.Skip("Windows cannot send signals to a process")
+	}
+}
+
+func sendSignal(pid int, sig syscall.Signal) error {
+	p, err := os.FindProcess(pid)
+	if err != nil {
+		return err
+	}
+	return errors.Join(p.Signal(sig), p.Release())
+}
+
+func alive(pid int) bool { return sendSignal(pid, 0) == nil }
 
 func TestStopIsGraceful(t *testing.T) {
+	skipWithoutSignals(t)
 	r := start(t, Config{Nodes: []Node{fake("one", "polite"), fake("two", "polite")}})
 	r.out.wait(t, "ready\n", 2)
 	r.stop()
@@ -188,6 +204,7 @@ func TestStopIsGraceful(t *testing.T) {
 }
 
 func TestUnresponsiveNodeIsKilled(t *testing.T) {
+	skipWithoutSignals(t)
 	r := start(t, Config{Nodes: []Node{fake("one", "stubborn")}, StopWithin: 100 * time.Millisecond})
 	r.out.wait(t, "ready\n", 1)
 	pid := <-r.pids
@@ -201,6 +218,7 @@ func TestUnresponsiveNodeIsKilled(t *testing.T) {
 }
 
 func TestKillDoesNotWait(t *testing.T) {
+	skipWithoutSignals(t)
 	r := start(t, Config{Nodes: []Node{fake("one", "stubborn"), fake("two", "stubborn")}, StopWithin: time.Minute})
 	r.out.wait(t, "ready\n", 2)
 	r.stop()
@@ -212,10 +230,11 @@ func TestKillDoesNotWait(t *testing.T) {
 }
 
 func TestDeadNodeIsReplaced(t *testing.T) {
+	skipWithoutSignals(t)
 	r := start(t, Config{Nodes: []Node{fake("one", "polite"), fake("two", "polite")}, ReplaceAfter: time.Millisecond})
 	r.out.wait(t, "ready\n", 2)
 	first, second := <-r.pids, <-r.pids
-	if err := syscall.Kill(first, syscall.SIGKILL); err != nil {
+	if err := sendSignal(first, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
 	r.out.wait(t, "ready\n", 3)
@@ -250,7 +269,7 @@ func TestRejectedConfigurationEndsRun(t *testing.T) {
 }
 
 func TestStartFailureStopsRun(t *testing.T) {
-	r := start(t, Config{Nodes: []Node{{Name: "one", Path: t.TempDir() + "/missing"}}})
+	r := start(t, Config{Nodes: []Node{{Name: "one", Path: t.TempDir() + "/missing.exe"}}})
 	if err := r.wait(t); !errors.Is(err, os.ErrNotExist) || !strings.Contains(err.Error(), "starting one") {
 		t.Errorf("Run: got %v, want that the program of one does not exist", err)
 	}

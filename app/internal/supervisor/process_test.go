@@ -12,6 +12,16 @@ import (
 )
 
 func TestNodesDieWithTheirParent(t *testing.T) {
+	node := fake("parent", "parent")
+	parent := exec.CommandContext(t.Context(), node.Path)
+	parent.Env = node.Env
+	checkChildDies(t, parent)
+}
+
+// checkChildDies runs a process that starts a child in the role "calls" and prints "started". It kills that process, and
+// checks that the child exits.
+func checkChildDies(t *testing.T, parent *exec.Cmd) {
+	t.Helper()
 	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -22,12 +32,12 @@ func TestNodesDieWithTheirParent(t *testing.T) {
 		}
 	}()
 
-	node := fake("parent", "parent")
-	parent := exec.CommandContext(t.Context(), node.Path)
-	parent.Env = append(node.Env, "CALL="+l.Addr().String())
+	out := newLog()
+	parent.Env, parent.Stdout = append(parent.Env, "CALL="+l.Addr().String()), out
 	if err := parent.Start(); err != nil {
 		t.Fatal(err)
 	}
+	out.wait(t, "started\n", 1)
 
 	conn, err := l.Accept()
 	if err != nil {

@@ -200,7 +200,9 @@ func TestScriptsRunFromAnyDirectory(t *testing.T) {
 	}
 
 	for _, script := range []string{"up", "down", "look", "image"} {
-		if out, err := exec.CommandContext(t.Context(), "bash", "-n", filepath.Join(dir, "ecs", script)).CombinedOutput(); err != nil {
+		// Without extglob, bash 3.2 of macOS rejects patterns that later versions accept.
+		check := exec.CommandContext(t.Context(), "bash", "-O", "extglob", "-n", filepath.Join(dir, "ecs", script))
+		if out, err := check.CombinedOutput(); err != nil {
 			t.Errorf("%s: %v: %s", script, err, out)
 		}
 	}

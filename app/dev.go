@@ -109,7 +109,7 @@ func (c *devFlags) run(ctx context.Context, in *invocation) error {
 	if err != nil {
 		return errors.Join(err, listener.Close())
 	}
-	d.source = source
+	d.program, d.source = in.program.Name, source
 	return errors.Join(d.run(ctx, in.kill, exe, listener), d.close())
 }
 

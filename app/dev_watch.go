@@ -201,7 +201,7 @@ func (d *dev) watchSource(ctx context.Context, door *devproxy.Door, nodes *super
 // does not become ready, it returns the replaced nodes to the previous build.
 func (d *dev) updateNodes(ctx context.Context, nodes *supervisor.Supervisor, previous, next string) bool {
 	for i, n := range d.nodes {
-		before := len(d.readOutput(n.Name))
+		before := len(d.readLog(n.Name))
 		err := d.replaceNode(ctx, nodes, n, next)
 		if ctx.Err() != nil {
 			return false
@@ -212,8 +212,8 @@ func (d *dev) updateNodes(ctx context.Context, nodes *supervisor.Supervisor, pre
 		}
 
 		d.printf("%s %v; returning to the previous build", n.Name, err)
-		if lines := d.readOutput(n.Name); !d.cmd.Verbose && len(lines) > before {
-			d.printf("  %s", strings.Join(lines[before:min(before+shownLines, len(lines))], "\n  "))
+		if lines := d.readLog(n.Name); len(lines) > before {
+			d.printf("  %s", strings.Join(d.findCause(lines[before:]), "\n  "))
 		}
 		for ; i >= 0; i-- {
 			if err := d.replaceNode(ctx, nodes, d.nodes[i], previous); err != nil && ctx.Err() == nil {

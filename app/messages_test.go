@@ -9,20 +9,6 @@ import (
 	"github.com/holdfast-go/holdfast/app/internal/deployfiles"
 )
 
-func TestDevReportsWhyANodeFailed(t *testing.T) {
-	d := &dev{cmd: &devFlags{Data: Path(t.TempDir())}}
-	log := "node-1 | shop: an earlier error\nnode-1 | shop: the queue is gone\nnode-2 | shop: another error\nnode-1 | time=10:00:00 msg=starting\n"
-	if err := os.WriteFile(d.logName(), []byte(log), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if got := d.describeFailure("node-1", exit{code: exitFailure}); !strings.HasPrefix(got, "\n  shop: the queue is gone (see ") {
-		t.Errorf("failed: got %q, want the node's last error", got)
-	}
-	if got := d.describeFailure("node-1", exit{code: -1}); got != "" {
-		t.Errorf("killed: got %q, want no cause", got)
-	}
-}
-
 func TestDeployFilesListsRequiredSettings(t *testing.T) {
 	var flags struct {
 		Secret string `arg:"--secret,env:SHOP_SECRET,required"`
@@ -38,7 +24,7 @@ func TestDeployFilesListsRequiredSettings(t *testing.T) {
 }
 
 func TestDevDistinguishesAPanicFromInvalidSettings(t *testing.T) {
-	d := &dev{cmd: &devFlags{Data: Path(t.TempDir())}}
+	d := &dev{program: "shop", cmd: &devFlags{Data: Path(t.TempDir())}}
 	log := "node-1 | panic: nil map\n" + strings.Repeat("node-1 | main.go:1\n", 30) + "node-2 | shop: --queue is empty\n"
 	if err := os.WriteFile(d.logName(), []byte(log), 0o600); err != nil {
 		t.Fatal(err)

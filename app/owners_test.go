@@ -38,18 +38,18 @@ func TestShardOwnersAfterExit(t *testing.T) {
 		-1: "node-1 died; its 2 shards moved in 40 ms", 0: "node-1 stopped", 10: "node-1 was declared dead by the other nodes and stopped; its 2 shards moved in 40 ms",
 		7: "node-1 stopped with exit code 7; its 2 shards moved in 40 ms",
 	} {
-		if got := d.describeExit("node-1", exit{died, code}); got != want {
+		if got := d.describeExit("node-1", exit{at: died, code: code}); got != want {
 			t.Errorf("exit code %d: got %q, want %q", code, got, want)
 		}
 	}
 
-	if got, want := d.describeExit("node-10", exit{died, -1}), "node-10 died; no node has taken over 1 shard yet"; got != want {
+	if got, want := d.describeExit("node-10", exit{at: died, code: -1}), "node-10 died; no node has taken over 1 shard yet"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	// Survivors without a majority form a generation, whose index begins anew.
 	generation = 2
 	tell(0, 500*time.Millisecond, "", "", "node-2.c")
-	if got, want := d.describeExit("node-10", exit{died, -1}), "node-10 died; its 1 shard moved in 500 ms"; got != want {
+	if got, want := d.describeExit("node-10", exit{at: died, code: -1}), "node-10 died; its 1 shard moved in 500 ms"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 

@@ -114,6 +114,9 @@ func (r record) shouldShow() bool {
 	if r.get("steps") != "" && strings.HasPrefix(r.get("msg"), "shutdown ") {
 		return true // it explains why a node takes long to stop
 	}
+	if r.get("msg") == "journal is not available yet" {
+		return true // it explains why a node takes long to start
+	}
 	if r.get("stack") == "" && strings.Contains(r.cause(), "user code panicked") {
 		return false // the entity's own record has the stack
 	}

@@ -53,6 +53,8 @@ func TestNotices(t *testing.T) {
 		{line(slog.LevelWarn, "problem", "problem", "view-failing", "what", "A view fails.", "do", "Fix it."), "A view fails.\n  Fix it."},
 		{line(slog.LevelWarn, "problem", "problem", "view-failing", "what", "A view fails, says another node."), ""},
 		{line(slog.LevelWarn, "problem", "problem", "node-gone"), ""},
+		{line(slog.LevelWarn, "journal is not available yet", "error", "refused"), "journal is not available yet: refused"},
+		{line(slog.LevelWarn, "journal is not available yet", "error", "refused"), ""},
 		{line(slog.LevelInfo, "shutdown waits for steps of workflows", "steps", "job/7"), "shutdown waits for steps of workflows\n  steps=job/7"},
 	} {
 		if got := f.Notice(tt.line); got != tt.want {

@@ -1,5 +1,3 @@
-//go:build unix
-
 package main
 
 import (
@@ -11,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"runtime"
 	"strconv"
 	"strings"
 	"syscall"
@@ -180,7 +179,9 @@ func TestBankSurvivesFaults(t *testing.T) {
 		t.Fatalf("dev: got %v, want nil", err)
 	}
 
-	d.Out.Find(t, `exited" node=node-\d pid=\d+ state="exit status 0"`, 3)
+	if runtime.GOOS != "windows" { // there, dev can only kill its nodes
+		d.Out.Find(t, `exited" node=node-\d pid=\d+ state="exit status 0"`, 3)
+	}
 
 	d = startDev(t, "node", 3, data)
 	expect(d, "/accounts/42", "", "", `{"accountNo":"42","balance":70,"sequence":2}`)

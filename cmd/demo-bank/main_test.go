@@ -62,13 +62,13 @@ func TestExitCodes(t *testing.T) {
 		{"a pause before the end", "dev --replace-after=-1s", 2, "--replace-after is -1s: it must not be negative"},
 		{"too many nodes", "dev --nodes 10", 2, "--nodes is 10: it must be 1 to 9"},
 		{"port too high", "dev --base-port 65000", 2, "--base-port is 65000"},
-		{"data is a file", "dev --data " + file, 1, "choose another one with --data"},
+		{"data is a file", "dev --data FILE", 1, "choose another one with --data"},
 		{"contradiction", "serve --no-new-cluster-enabled --drain-idle=-1s", 2, "--drain-idle is -1s"},
 		{"tenant with a slash", "serve --tenants=a/b", 2, "--tenants"},
 		{"no tenant", "serve --tenants= --api-addr=x", 2, "--tenants is empty"},
 		{"no time for a request", "serve --request-timeout=0s", 2, "--request-timeout"},
 		{"peer with a path", "serve --api-peers=http://h:1/x", 2, "--api-peers"},
-		{"journal in a file", "serve --journal " + file + "/x/bank.sqlite", 15, "--journal"},
+		{"journal in a file", "serve --journal FILE/x/bank.sqlite", 15, "--journal"},
 		{"store and journal", "serve --store postgres://h/d --journal x", 2, "leave one out"},
 		{"a store of a kind that is not known", "serve --store mysql://user:secret@h/d", 2, `not "mysql"`},
 		{"a password with an @", "serve --store postgres://user:half@secret@h/d", 2, "%40"},
@@ -85,7 +85,7 @@ func TestExitCodes(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			var out bytes.Buffer
-			code := run(strings.Fields(tt.args), &out, &out)
+			code := run(splitArgs(tt.args, "FILE", file), &out, &out)
 			if code != tt.code || !strings.Contains(out.String(), tt.want) {
 				t.Errorf("demo-bank %s: got exit code %d and %q, want %d and %q", tt.args, code, out.String(), tt.code, tt.want)
 			}
@@ -111,4 +111,13 @@ func TestMultipleTenantsOnOneLine(t *testing.T) {
 			t.Errorf("%q: got %v, want %v", name, got, want)
 		}
 	}
+}
+
+// splitArgs splits a command line at spaces, and then replaces a placeholder with a path, which may contain spaces.
+func splitArgs(line, placeholder, path string) []string {
+	args := strings.Fields(line)
+	for i := range args {
+		args[i] = strings.ReplaceAll(args[i], placeholder, path)
+	}
+	return args
 }

@@ -152,13 +152,13 @@ func TestHealthWithTLSOnBothPorts(t *testing.T) {
 		code        int
 		want        string
 	}{
-		{name: "the node's own certificate", flags: "--tls-cert " + in("node.crt")},
+		{name: "the node's own certificate", flags: "--tls-cert DIR/node.crt"},
 		{name: "the same, from the node's environment", env: [2]string{"HOLDFAST_MANAGEMENT_TLS_CERT", in("node.crt")}},
-		{name: "the authority and the name", flags: "--tls-ca " + in("ca.pem") + " --tls-server-name node.bank.internal"},
-		{name: "the authority without the name", flags: "--tls-ca " + in("ca.pem"), code: 1, want: "not alive"},
-		{name: "another certificate", flags: "--tls-cert " + in("other.crt"), code: 1, want: "differs from"},
-		{name: "a key in place of a certificate", flags: "--tls-cert " + in("node.key"), code: 2, want: "does not begin with a certificate"},
-		{name: "no such file", flags: "--tls-cert " + in("none"), code: 2, want: "--tls-cert"},
+		{name: "the authority and the name", flags: "--tls-ca DIR/ca.pem --tls-server-name node.bank.internal"},
+		{name: "the authority without the name", flags: "--tls-ca DIR/ca.pem", code: 1, want: "not alive"},
+		{name: "another certificate", flags: "--tls-cert DIR/other.crt", code: 1, want: "differs from"},
+		{name: "a key in place of a certificate", flags: "--tls-cert DIR/node.key", code: 2, want: "does not begin with a certificate"},
+		{name: "no such file", flags: "--tls-cert DIR/none", code: 2, want: "--tls-cert"},
 		{name: "http", code: 1, want: "not alive"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -166,7 +166,7 @@ func TestHealthWithTLSOnBothPorts(t *testing.T) {
 				t.Setenv(tt.env[0], tt.env[1])
 			}
 			var out bytes.Buffer
-			code := run(append([]string{"healthcheck", "--timeout=30s", "--addr=" + management}, strings.Fields(tt.flags)...), &out, &out)
+			code := run(append([]string{"healthcheck", "--timeout=30s", "--addr=" + management}, splitArgs(tt.flags, "DIR", dir)...), &out, &out)
 			if code != tt.code || !strings.Contains(out.String(), tt.want) {
 				t.Errorf("got exit code %d and %q, want %d and %q", code, out.String(), tt.code, tt.want)
 			}

@@ -235,12 +235,12 @@ func TestExitCodes(t *testing.T) {
 		{"two roles", "sbr simulate * --role a --param role=b --file " + recorded, 2, `--role is "a" and --param role is "b"`},
 		{"no file", "sbr simulate * --file nowhere.json", 2, "nowhere.json"},
 		{"no token file", "members --url " + live + " --cacert nowhere.pem", 2, "--url"},
-		{"no export", "journal import nowhere.jsonl sqlite://" + t.TempDir() + "/a.sqlite", 2, "nowhere.jsonl"},
-		{"no export but another file", "journal import " + mistyped + " sqlite://" + t.TempDir() + "/a.sqlite", 1, "line 1"},
+		{"no export", "journal import nowhere.jsonl 'sqlite://" + t.TempDir() + "/a.sqlite'", 2, "nowhere.jsonl"},
+		{"no export but another file", "journal import '" + mistyped + "' 'sqlite://" + t.TempDir() + "/a.sqlite'", 1, "line 1"},
 		{"flag before the command", "--url " + live + " members", 2, "flags follow the command"},
 		{"no store", "journal verify sqlite:///nowhere/a.sqlite", 2, "nowhere"},
 		{"an empty file", "sbr simulate * --file -", 2, "--file -: the body is empty"},
-		{"a file with a mistake", "sbr simulate * --file " + mistyped, 2, `field "adr" is not known here`},
+		{"a file with a mistake", "sbr simulate * --file '" + mistyped + "'", 2, `field "adr" is not known here`},
 		{"a survivor is required and there", "sbr simulate 1a|* --require-survivor --url " + live, 0, "Result: * keeps running"},
 		{"a survivor is required and not there", "sbr simulate 1a|1b|1c --no-allow-lossy --require-survivor --url " + live, 3, "no side would keep running"},
 		{"no survivor, and none required", "sbr simulate 1a|1b|1c --no-allow-lossy --url " + live, 0, "no side keeps running"},
@@ -249,7 +249,7 @@ func TestExitCodes(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			sample.Select(t)
 			var out bytes.Buffer
-			code := run(strings.Fields(tt.args), strings.NewReader(""), &out, &out)
+			code := run(words(tt.args), strings.NewReader(""), &out, &out)
 			if code != tt.code || !strings.Contains(out.String(), tt.want) {
 				t.Errorf("holdfast %s: got exit code %d and %q, want %d and %q", tt.args, code, out.String(), tt.code, tt.want)
 			}

@@ -182,13 +182,13 @@ func TestFailedOperationsSuggestRemedy(t *testing.T) {
 		code int
 		want string
 	}{
-		{"rebalance --token-file " + file, nil, 0, ""},
+		{"rebalance --token-file '" + file + "'", nil, 0, ""},
 		{"rebalance --token-file -", nil, 0, ""},
 		{"rebalance", nil, 1, "not allowed: send \"Authorization: Bearer"},
 		{"rebalance --token wrong-wrong-wrong-wrong", nil, 1, "not allowed: the node does not accept this token"},
-		{"rebalance --token x --token-file " + file, nil, 2, "cannot be used together"},
-		{"rebalance --token-file " + file + ".not", nil, 2, "--token-file"},
-		{"rebalance --token-file " + empty, nil, 2, "has no token"},
+		{"rebalance --token x --token-file '" + file + "'", nil, 2, "cannot be used together"},
+		{"rebalance --token-file '" + file + ".not'", nil, 2, "--token-file"},
+		{"rebalance --token-file '" + empty + "'", nil, 2, "has no token"},
 		{"rebalance --token " + testToken, refused, 1, "refused: no other member could take them"},
 		{"rebalance --token " + testToken, lost, 1, "may have taken effect"},
 		{"drain nobody --token " + testToken, nil, 2, "no member is \"nobody\""},
@@ -211,7 +211,7 @@ func TestFailedOperationsSuggestRemedy(t *testing.T) {
 			op.mu.Lock()
 			op.err = tt.err
 			op.mu.Unlock()
-			args := append(strings.Fields(tt.args), "--url", base)
+			args := append(words(tt.args), "--url", base)
 			code, _, errOut := play(args...)
 			if code != tt.code || !strings.Contains(errOut, tt.want) {
 				t.Errorf("exit code %d, %s want %d and %q", code, errOut, tt.code, tt.want)

@@ -46,7 +46,12 @@ func checkReading(t *testing.T, store string, empty bool, contents func() string
 
 	before, places := contents(), strings.NewReplacer("STORE", store, "DIR", t.TempDir())
 	for command, want := range commands {
-		code, got := output(places.Replace(command))
+		args := strings.Fields(command)
+		for i := range args {
+			args[i] = places.Replace(args[i]) // a path may contain spaces
+		}
+		code, out, errOut := play(args...)
+		got := strings.Join(strings.Fields(out+errOut), " ")
 		if !empty && (code != 0 || !strings.Contains(got, want)) {
 			t.Errorf("%s: got exit code %d and %.500q, want %q", command, code, got, want)
 		}
@@ -81,7 +86,7 @@ func TestReadingLeavesSQLiteUnchanged(t *testing.T) {
 			})
 			if name == "layout 1" { // a command that writes migrates the file in place
 				t.Setenv("TMPDIR", filepath.Join(t.TempDir(), "missing"))
-				if code, got := output("journal resume sqlite://" + path); code != 0 {
+				if code, _, got := play("journal", "resume", "sqlite://"+path); code != 0 {
 					t.Errorf("without a temporary directory: got exit code %d and %q", code, got)
 				}
 			}

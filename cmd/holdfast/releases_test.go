@@ -3,7 +3,6 @@ package main
 import (
 	"bytes"
 	"encoding/json"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -13,7 +12,8 @@ import (
 )
 
 func TestReleasesShowRollbackSafety(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "bank.db")
+	t.Chdir(t.TempDir())
+	const path = "bank.db"
 	fillBank(t, path)
 	s, err := sqlite.Open(t.Context(), sqlite.Config{Path: path, Retention: keepRecords})
 	if err != nil {

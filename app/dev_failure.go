@@ -22,7 +22,7 @@ const (
 // sharedStoreHint explains the usual reason why a node of dev is superseded. Two dev commands have the same addresses,
 // so each concludes that the nodes of the other have exited.
 const sharedStoreHint = "If another dev command uses the same database, the two keep stopping each other's nodes. " +
-	"Give each one its own database."
+	"Use a separate database for each."
 
 // readLog returns the lines that a node has written. It returns nil with --verbose, which has already printed them. If
 // the log cannot be read, it returns the reason instead.

@@ -3,6 +3,7 @@ package app
 import (
 	"fmt"
 	"io"
+	"runtime"
 	"strings"
 	"testing"
 )
@@ -60,6 +61,24 @@ func TestDevReportsExitOfReadyNode(t *testing.T) {
 				t.Errorf("got %q, want %q", got, want)
 			}
 		})
+	}
+}
+
+// On Windows, taskkill causes exit code 1. The node's last log record is unrelated to that.
+func TestDevReportsTaskkillAsDeath(t *testing.T) {
+	d, terminal := newTestDev(t)
+	d.onNodeStarted("node-1", 1)
+	d.onReadinessChanged(t.Context(), "node-1", true)
+	_, _ = io.WriteString(d.out.Writer("node-1"), "time=1 msg=hello\n")
+	d.onNodeExited("node-1", exitFailure)
+	d.onNodeStarted("node-1", 2)
+
+	want := "node-1 stopped with exit code 1; restarted as pid 2\n  time=1 msg=hello (see " + shortPath(d.logName()) + ")\n"
+	if runtime.GOOS == "windows" {
+		want = "node-1 died; restarted as pid 2\n"
+	}
+	if got := terminal.String(); got != want {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 

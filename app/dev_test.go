@@ -14,7 +14,7 @@ import (
 	"github.com/holdfast-go/holdfast/internal/testkit/porttest"
 )
 
-// fatalVariable makes the nodes of dev call log.Fatal during their setup.
+// fatalVariable holds the text that the nodes of dev pass to log.Fatal during their setup.
 const fatalVariable = "APP_TEST_FATAL"
 
 func TestMain(m *testing.M) {

@@ -16,7 +16,7 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
-// In an image without a writable temporary directory, the error of a large erasure names the remedy, and the remedy works.
+// Without a writable temporary directory, the error of a large erasure includes a remedy that works.
 func TestEraseWithoutTemporaryDirectory(t *testing.T) {
 	const rootVariable = "SQLITE_TEST_ROOT"
 	if root := os.Getenv(rootVariable); root != "" {

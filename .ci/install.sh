@@ -56,6 +56,22 @@ need_validators() {
 
 need_site() { python site 'zensical==0.1.6'; }
 
+# use_wine prepares a Windows installation in .bin/wine, and selects it for the rest of a step.
+use_wine() {
+	debian wine wine wine64
+	debian curl curl
+	debian python3 python3
+	export WINEPREFIX=$PWD/.bin/wine WINEDEBUG=-all
+	export WINEDLLOVERRIDES='mscoree,mshtml=' # otherwise Wine offers to download .NET and a browser
+	export LC_ALL=C.UTF-8                     # the encoding of file names
+
+	local library=$WINEPREFIX/drive_c/windows/system32/bcryptprimitives.dll
+	[ ! -e "$library" ] || return 0
+	mkdir -p "$WINEPREFIX"
+	wineboot --init
+	[ -e "$library" ] || python3 .ci/wine-prng.py "$library"
+}
+
 # Builds a Kubernetes control plane from source. This takes twenty minutes on two cores, once per version.
 need_kubernetes() {
 	local dir=$HOLDFAST_CI_CACHE/kubernetes crds=github.com/prometheus-operator/prometheus-operator@v0.92.1 sources

@@ -52,3 +52,25 @@ jobs:
           persist-credentials: false
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: go version && .ci/run test && go test -C holdfastvet ./...
+
+  # Runs the README's commands on the other systems that developers use.
+  laptops:
+    strategy:
+      fail-fast: false
+      matrix:
+        system: [macos-latest, windows-latest]
+    runs-on: ${{ matrix.system }}
+    timeout-minutes: 90
+    defaults:
+      run:
+        shell: bash
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version-file: go.mod
+      - run: .ci/first-run
+      - if: ${{ !cancelled() }}
+        run: go test -short ./...

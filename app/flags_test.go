@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -306,6 +307,9 @@ func TestDevForwardsFlags(t *testing.T) {
 }
 
 func TestQuotedVariables(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("Windows does not allow quotes in the name of a directory")
+	}
 	t.Chdir(t.TempDir())
 	if err := os.Mkdir(`"old"`, 0o700); err != nil {
 		t.Fatal(err)

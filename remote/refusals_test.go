@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"runtime"
 	"sync"
 	"testing"
 	"time"
@@ -49,7 +50,16 @@ func sidecar(t *testing.T, addr, target string) net.Listener {
 	return l
 }
 
+// skipWithoutRefusals skips a test that needs a refused connection to be recognized.
+func skipWithoutRefusals(t *testing.T) {
+	t.Helper()
+	if runtime.GOOS == "windows" {
+		t.Skip("refused connections are not recognized on Windows, so failover waits for the session to expire")
+	}
+}
+
 func TestLaneRecoversFromRefusals(t *testing.T) {
+	skipWithoutRefusals(t)
 	a := start(t, remote.Config{Self: member.Node{ID: "a"}}, nil)
 	b := start(t, remote.Config{Self: member.Node{ID: "b"}}, echo)
 	to := member.Node{ID: "b", Addr: porttest.Addrs(t, 1)[0]}

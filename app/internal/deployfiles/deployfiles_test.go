@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"regexp"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -208,7 +209,11 @@ func TestScriptsRunFromAnyDirectory(t *testing.T) {
 	}
 
 	// up reads the parameters from the template before it contacts AWS.
-	out, _ := exec.CommandContext(t.Context(), filepath.Join(dir, "ecs/up"), "shop", "Unknown=1").CombinedOutput()
+	args := []string{filepath.ToSlash(filepath.Join(dir, "ecs/up")), "shop", "Unknown=1"}
+	if runtime.GOOS == "windows" { // it cannot execute a script
+		args = append([]string{"bash"}, args...)
+	}
+	out, _ := exec.CommandContext(t.Context(), args[0], args[1:]...).CombinedOutput()
 	if !strings.Contains(string(out), "DesiredCount") && !strings.Contains(string(out), "bash 4 or newer is required") {
 		t.Errorf("got %q, want the parameters of the template", out)
 	}

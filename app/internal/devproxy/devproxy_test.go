@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"runtime"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -242,6 +243,9 @@ func TestRejectedDialTriesAnotherTarget(t *testing.T) {
 }
 
 func TestWithoutAReadyTargetConnectionsAreReset(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("Windows does not report a reset as ECONNRESET")
+	}
 	n := newNode(t, "one", nil)
 	n.ready.Store(false)
 	d := run(t, Config{}, n)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"runtime"
 	"testing"
 	"time"
 )
@@ -51,6 +52,9 @@ func TestInvalidRetention(t *testing.T) {
 
 // An existing file keeps its URL, even if its name looks like the parameter.
 func TestFileNamedLikeRetention(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("Windows does not allow a question mark in the name of a file")
+	}
 	path := filepath.Join(t.TempDir(), "a.db?retention=1h")
 	if err := os.WriteFile(path, nil, 0o600); err != nil {
 		t.Fatal(err)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"testing"
 
 	"github.com/holdfast-go/holdfast/persistence/journal"
@@ -26,10 +27,13 @@ func TestBackupIncludesAcknowledgedWrites(t *testing.T) {
 			}
 		}
 	}()
-	dir := t.TempDir()
+	dir, suffix := t.TempDir(), "#%?.db" // characters that have a meaning in URLs
+	if runtime.GOOS == "windows" {
+		suffix = "#%.db"
+	}
 	for n := range 3 {
 		mustAppend(t, s, newAppend(tok, "a", uint64(n), "x"))
-		to := filepath.Join(dir, fmt.Sprint("copy ", n, "?.db"))
+		to := filepath.Join(dir, fmt.Sprint("copy ", n, suffix))
 		if err := s.Backup(t.Context(), to); err != nil {
 			t.Fatal(err)
 		}

@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -106,10 +107,15 @@ func TestAllNamesOfAFileAreOneJournal(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "journal.db")
 	s := openStore(t, Config{Path: path})
 	tok := claim(t, s)
-	if err := errors.Join(os.Link(path, path+".hard"), os.Symlink(path, path+".soft")); err != nil {
+	names, err := []string{path, path + ".hard"}, os.Link(path, path+".hard")
+	if runtime.GOOS != "windows" { // there, a symbolic link needs a privilege
+		names, err = append(names, path+".soft"), errors.Join(err, os.Symlink(path, path+".soft"))
+	}
+	if err != nil {
 		t.Fatal(err)
 	}
-	for n, name := range []string{path, path + ".hard", path + ".soft"} {
+
+	for n, name := range names {
 		other := openStore(t, Config{Path: name})
 		mustAppend(t, other, newAppend(tok, "a", uint64(n), "x"))
 		if got := length(t, s, "a"); got != n+1 {

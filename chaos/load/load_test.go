@@ -5,6 +5,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"runtime"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -85,6 +86,9 @@ func TestRequestIsClassifiedAsClientSeesIt(t *testing.T) {
 	}
 
 	t.Run("nobody listens", func(t *testing.T) {
+		if runtime.GOOS == "windows" {
+			t.Skip("refused connections are not recognized on Windows")
+		}
 		server := httptest.NewServer(http.NotFoundHandler())
 		addr := strings.TrimPrefix(server.URL, "http://")
 		server.Close()

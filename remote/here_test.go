@@ -1,6 +1,7 @@
 package remote_test
 
 import (
+	"errors"
 	"runtime"
 	"testing"
 	"time"
@@ -66,7 +67,11 @@ func TestPacketProgressesDuringBlockedWork(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			release, handled := make(chan struct{}), make(chan byte, asks)
 			defer close(release)
-			server := start(t, remote.Config{Self: member.Node{ID: "server"}, Bounds: bounds}, func(e *remote.Endpoint) {
+			replies := make(chan error, 2*asks)
+			events := remote.Events{RepliesLost: func(member.Node, remote.Class, int) {
+				replies <- errors.New("a reply was dropped, because the queue stayed full")
+			}}
+			server := start(t, remote.Config{Self: member.Node{ID: "server"}, Bounds: bounds, Events: events}, func(e *remote.Endpoint) {
 				e.Handle("work", func(m remote.Message) {
 					handled <- m.Payload[0]
 					do := work(func() {
@@ -83,7 +88,7 @@ func TestPacketProgressesDuringBlockedWork(t *testing.T) {
 				})
 			})
 			client := start(t, remote.Config{Self: member.Node{ID: "client"}}, nil)
-			lane, replies := client.Lane(server.Self(), remote.Data), make(chan error, asks)
+			lane := client.Lane(server.Self(), remote.Data)
 			for i := range byte(asks) {
 				done := func(_ []byte, err error) { replies <- err }
 				if err := lane.Post(remote.Post{Service: "work", Payload: []byte{i}, Deadline: time.Now().Add(patience), Done: done}); err != nil {

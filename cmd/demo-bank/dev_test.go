@@ -179,9 +179,10 @@ func TestBankSurvivesFaults(t *testing.T) {
 		t.Fatalf("dev: got %v, want nil", err)
 	}
 
-	if runtime.GOOS != "windows" { // there, dev can only kill its nodes
-		d.Out.Find(t, `exited" node=node-\d pid=\d+ state="exit status 0"`, 3)
+	if runtime.GOOS == "windows" {
+		t.Skip("on Windows, dev kills its nodes, so a restart on other ports would wait for their lease")
 	}
+	d.Out.Find(t, `exited" node=node-\d pid=\d+ state="exit status 0"`, 3)
 
 	d = startDev(t, "node", 3, data)
 	expect(d, "/accounts/42", "", "", `{"accountNo":"42","balance":70,"sequence":2}`)

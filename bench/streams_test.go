@@ -16,7 +16,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
@@ -93,10 +92,10 @@ func runStreams(spec string) error {
 	out := json.NewEncoder(os.Stdout)
 	err = out.Encode(l.Addr().String())
 	for in := bufio.NewScanner(os.Stdin); err == nil && in.Scan(); {
-		var cpu syscall.Rusage
+		cpu, cpuErr := processorTime()
 		var mem runtime.MemStats
 		runtime.ReadMemStats(&mem)
-		err = errors.Join(syscall.Getrusage(syscall.RUSAGE_SELF, &cpu), out.Encode(nodeUsage{time.Duration(cpu.Utime.Nano() + cpu.Stime.Nano()), mem.Sys - mem.HeapReleased}))
+		err = errors.Join(cpuErr, out.Encode(nodeUsage{cpu, mem.Sys - mem.HeapReleased}))
 	}
 	return errors.Join(err, node.Shutdown(context.Background()))
 }

@@ -14,7 +14,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -84,11 +83,11 @@ func runTypes(text string) error {
 	}
 
 	for in := bufio.NewScanner(os.Stdin); in.Scan(); {
-		var usage syscall.Rusage
-		if err := errors.Join(node.Err(), syscall.Getrusage(syscall.RUSAGE_SELF, &usage)); err != nil {
+		cpu, err := processorTime()
+		if err := errors.Join(node.Err(), err); err != nil {
 			return err
 		}
-		status := typesStatus{CPU: time.Duration(usage.Utime.Nano() + usage.Stime.Nano()), Leader: node.View().Leader == node.Self().ID, Shards: shards}
+		status := typesStatus{CPU: cpu, Leader: node.View().Leader == node.Self().ID, Shards: shards}
 		for name, stats := range node.Stats() {
 			if strings.HasPrefix(name, "type-") {
 				status.Running += stats.Running

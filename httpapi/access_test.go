@@ -122,7 +122,7 @@ func TestBadAccessIsNamedWithoutItsTokens(t *testing.T) {
 		{"half a key pair", httpapi.Access{TLS: httpapi.TLS{CertFile: "x"}}, []string{"CertFile and TLS.KeyFile must be set together"}},
 		{"clients without TLS", httpapi.Access{TLS: httpapi.TLS{ClientCAFile: "x"}}, []string{"ClientCAFile needs"}},
 		{"names without clients", httpapi.Access{TLS: httpapi.TLS{ClientNames: []string{""}}}, []string{"ClientNames needs", "empty name"}},
-		{"key files that are missing", httpapi.Access{TLS: httpapi.TLS{CertFile: filepath.Join(dir, "a"), KeyFile: filepath.Join(dir, "b")}}, []string{"TLS", "no such file"}},
+		{"key files that are missing", httpapi.Access{TLS: httpapi.TLS{CertFile: filepath.Join(dir, "a"), KeyFile: filepath.Join(dir, "b")}}, []string{"TLS", "open " + filepath.Join(dir, "a")}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			conf := httpapi.Config{

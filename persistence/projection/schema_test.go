@@ -40,6 +40,10 @@ func TestViewTablesAreCreatedOnce(t *testing.T) {
 	var nodes sync.WaitGroup
 	for range 8 {
 		db := openFile(t, path)
+		// Connect one at a time, because the busy timeout does not apply while the log of a new file is being created.
+		if err := db.PingContext(t.Context()); err != nil {
+			t.Fatal(err)
+		}
 		nodes.Go(func() {
 			if err := prepare(t, db, 1, countTable, countIndex); err != nil {
 				t.Error(err)

@@ -48,8 +48,10 @@ func FromBinary(dir, name, program string, command ...string) (Image, error) {
 		}
 	}
 
-	if err := os.Chmod(filepath.Join(root, "tmp"), 0o1777); err != nil {
-		return Image{}, err
+	for _, writable := range []string{"data", "tmp"} {
+		if err := os.Chmod(filepath.Join(root, writable), 0o777|os.ModeSticky); err != nil {
+			return Image{}, err
+		}
 	}
 	if err := copyFile(filepath.Join(root, entry), program); err != nil {
 		return Image{}, fmt.Errorf("task: making the image %s: %w", name, err)

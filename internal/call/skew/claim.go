@@ -2,15 +2,19 @@ package skew
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 )
 
 // A Claim states that a caller knows all fields of its protobuf message, except the listed fields. It is "*",
 // followed by a space and a path for each exception, as in "* #2 #3.7". The empty Claim covers no field. It comes from
-// callers without Config.StrictRequests, and with requests that are not protobuf.
+// callers without Config.StrictRequests, and with most requests that are not protobuf.
+//
+// A JSON request has a Claim only if its type writes members that it does not read. That Claim is "-", followed by a
+// space and a quoted path for each of them, as in `- "login.hasPassword"`.
 type Claim string
 
-// maxClaim is the maximum length of a Claim in bytes. A message with more exceptions gets the empty Claim.
+// maxClaim is the maximum length of a Claim in bytes. A request with more exceptions gets the empty Claim.
 const maxClaim = 512
 
 // claimExcept returns the Claim that covers all fields except the given ones.
@@ -26,7 +30,31 @@ func claimExcept(paths []string) Claim {
 	return c
 }
 
-// covers reports whether the caller knows a field.
+// claimUnread returns the Claim for a JSON request with members that its caller does not read either.
+func claimUnread(paths []string) Claim {
+	if len(paths) == 0 {
+		return ""
+	}
+
+	c := Claim("-")
+	for _, path := range paths {
+		c += Claim(" " + strconv.Quote(path))
+	}
+	if len(c) > maxClaim {
+		return ""
+	}
+	return c
+}
+
+// IsForMessage reports whether the Claim belongs to a protobuf encoding.
+func (c Claim) IsForMessage() bool { return strings.HasPrefix(string(c), "*") }
+
+// listsUnread reports whether the caller writes a JSON member without reading it.
+func (c Claim) listsUnread(path string) bool {
+	return strings.Contains(string(c), " "+strconv.Quote(path))
+}
+
+// covers reports whether the caller knows a protobuf field.
 func (c Claim) covers(path string) bool {
 	exceptions, ok := strings.CutPrefix(string(c), "*")
 	return ok && !slices.ContainsFunc(strings.Fields(exceptions), func(e string) bool {

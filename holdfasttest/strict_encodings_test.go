@@ -1,0 +1,70 @@
+package holdfasttest
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+)
+
+// login writes a member that it does not read.
+type login struct {
+	Password string `json:"-"`
+}
+
+func (l login) MarshalJSON() ([]byte, error) {
+	return json.Marshal(struct {
+		HasPassword bool `json:",omitempty"`
+	}{l.Password != ""})
+}
+
+// A member that the caller does not read either is not a new field, and does not hide one.
+func TestStrictRequestsWithUnreadMember(t *testing.T) {
+	type oldRequest struct {
+		Cents  int64
+		Logins map[string]login
+	}
+	type newRequest struct {
+		Cents, Discount int64
+		Logins          map[string]login
+	}
+	old := newBilling(func(q oldRequest) int64 { return q.Cents })
+	next := newBilling(func(q newRequest) int64 { return q.Cents - q.Discount })
+	logins := map[string]login{"alice": {"secret"}}
+
+	t.Run("same release", func(t *testing.T) {
+		runUpdate(t, Config{}, onAllNodes, old.entities(), old.entities(), func(c *Cluster) {
+			old.wantAccepted(c, "", oldRequest{3, logins})
+		})
+	})
+	t.Run("new field", func(t *testing.T) {
+		testNewField(t, old.entities(), next, newRequest{3, 2, logins}, newRequest{3, 0, logins})
+	})
+}
+
+// The keys of maps may be personal data.
+func TestUnknownFieldIsReportedWithoutKeys(t *testing.T) {
+	type oldItem struct{ Cents int64 }
+	type newItem struct{ Cents, Discount int64 }
+	old := newBilling(func(map[string]oldItem) int64 { return 3 })
+	next := newBilling(func(map[string]newItem) int64 { return 1 })
+	q := map[string]newItem{"alice@example.com": {Discount: 2}, "bob@example.com": {Discount: 2}}
+
+	t.Run("warnings", func(t *testing.T) {
+		testIgnoredField(t, old.entities(), next, q, "method=charge field=*.Discount", "value=input field=*.Discount")
+	})
+	t.Run("errors", func(t *testing.T) {
+		runUpdate(t, Config{Nodes: 2}, onAllNodes, old.entities(), next.entities(), func(c *Cluster) {
+			for name, call := range next.calls(q) {
+				ctx, cancel := context.WithTimeout(c.Context(), time.Second)
+				text := fmt.Sprint(call(ctx, c.Node(0), name))
+				cancel()
+				if !strings.Contains(text, "it has *.Discount, which") {
+					c.Errorf("%s: got %s, want an error about *.Discount", name, text)
+				}
+			}
+		})
+	})
+}

@@ -60,7 +60,7 @@ func localAsk(tb testing.TB, p turns.Pace, callers int) turns.Outcome {
 func (e *echo[T]) localSide(ctx context.Context, tb testing.TB, n *holdfast.Node, ids []string, deadlines bool) turns.Side {
 	tb.Helper()
 	content, own := e.wrap(strings.Repeat("x", size)), ownContexts(ctx, tb, len(ids))
-	name := e.typ.Name()
+	name := e.typ.Definition().Name
 	if deadlines {
 		name += "-deadline"
 	}

@@ -1,7 +1,6 @@
 package app
 
 import (
-	"io"
 	"log/slog"
 	"path/filepath"
 	"strings"
@@ -47,7 +46,7 @@ func TestDefaultJournalInContainer(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Setenv("KUBERNETES_SERVICE_HOST", tt.kubernetes)
 			f := &nodeFlags{Data: Path(t.TempDir())}
-			env := &Env{Config: &holdfast.Config{Logger: slog.New(slog.NewTextHandler(io.Discard, nil))}}
+			env := &Env{Config: &holdfast.Config{Logger: slog.New(slog.DiscardHandler)}}
 			if tt.configure != nil {
 				tt.configure(f, env.Config)
 			}

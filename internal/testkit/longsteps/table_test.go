@@ -144,7 +144,7 @@ func TestStepsSelectExistingTests(t *testing.T) {
 		}
 	}
 
-	selections := regexp.MustCompile(`(?:-run |-skip )(?:'([^']+)'|"(\^\w+)"|(\w+))`).FindAllStringSubmatch(scripts(t)+read(t, "Makefile"), -1)
+	selections := regexp.MustCompile(`\B(?:-run |-skip )(?:'([^']+)'|"(\^\w+)"|(\w+))`).FindAllStringSubmatch(scripts(t)+read(t, "Makefile"), -1)
 	if len(selections) == 0 {
 		t.Fatal("no step selects tests")
 	}

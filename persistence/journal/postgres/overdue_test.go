@@ -27,7 +27,8 @@ func TestStatementsOfOverdueReminders(t *testing.T) {
 	slowtest.Skip(t)
 	const entities, callers, period = 6400, 64, journal.KeepFor / 2
 	// In the first hour of a period, a reminder also looks for a firing in the previous one.
-	due := time.Unix(0, 0).Add((time.Since(time.Unix(0, 0))/period+1)*period + 24*time.Hour)
+	start := time.Unix(0, 0)
+	due := start.Add(time.Since(start).Truncate(period) + period + 24*time.Hour)
 
 	var fired atomic.Int64
 	orders := persistence.NewType("order", func(_, pending bool) bool { return pending })

@@ -51,8 +51,11 @@ func (s *service) bookPayment(ctx context.Context, w *workflow.Run, cents int) (
 	if _, err := s.add.Ask(ctx, w, "first", cents); err != nil {
 		return 0, err
 	}
+
+	//holdfastvet:ignore the pause changes no step, and lasts until a test kills the node
 	if s.flags.Pause != "" && os.Remove(s.flags.Pause) == nil {
 		slog.InfoContext(ctx, "payment is between its commands") //nolint:sloglint // package app has set the default logger
+		//holdfastvet:ignore as above
 		<-ctx.Done()
 	}
 	return s.add.Ask(ctx, w, "second", cents)

@@ -93,6 +93,7 @@ func TestDisasterGuide(t *testing.T) {
 	d := &drill{T: t, dir: t.TempDir(), entities: []sharding.Entity{orders, payouts, closing}}
 	d.must(os.Symlink(buildtest.Program(t, "cmd/holdfast"), filepath.Join(d.dir, "holdfast")))
 	d.env = append(os.Environ(), "PATH="+d.dir+":"+os.Getenv("PATH"), "OLD_STORE=sqlite://old.db", "STORE_A=sqlite://old.db", "STORE_B=sqlite://b.db")
+	d.env = append(d.env, "STORE=sqlite://live.db")
 
 	node := d.start("old.db")
 	change := func(id string) int {

@@ -71,9 +71,9 @@ func (m *meteredNode) measure(idioms []idiom) string {
 func TestStoreOperations(t *testing.T) {
 	slowtest.Skip(t)
 	sample := slowtest.Every(4)
-	for part, measure := range map[string]func(*testing.T) string{
+	for part, measure := range slowtest.Sorted(map[string]func(*testing.T) string{
 		"routes": routeCosts, "entities": entityCosts, "reactions": reactionCosts, "workflows": workflowCosts,
-	} {
+	}) {
 		t.Run(part, func(t *testing.T) {
 			sample.Select(t)
 			if table := measure(t); !t.Failed() {
@@ -267,7 +267,7 @@ func entityCosts(t *testing.T) (table string) {
 			{"Transaction that loads two entities", storeCost{2, 1, 3}, evicted, func(id string) { transfer(id, id) }},
 			{"Command that sets a reminder", storeCost{0, 2, 2}, func(id string) { m.check(look.Ask(ctx, n, id, struct{}{})) }, remind},
 			{"Reminder that fires, with the later write of the index", storeCost{0, 2, 2}, almostDue(false), fire},
-			{"The same if it sends a command", storeCost{3, 4, 7}, almostDue(true), fire},
+			{"The same if it sends a command", storeCost{2, 4, 6}, almostDue(true), fire},
 		})
 	})
 	return table

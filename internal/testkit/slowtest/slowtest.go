@@ -2,7 +2,10 @@
 package slowtest
 
 import (
+	"iter"
+	"maps"
 	"os"
+	"slices"
 	"strconv"
 	"testing"
 )
@@ -45,6 +48,18 @@ func (s *Sample) Select(t *testing.T) {
 	s.seen++
 	if (s.seen-1)%s.every != 0 {
 		Long(t)
+	}
+}
+
+// Sorted returns the rows of a table in the order of their names. A [Sample] of a map needs it to select the same
+// subtests in each run.
+func Sorted[V any](table map[string]V) iter.Seq2[string, V] {
+	return func(yield func(string, V) bool) {
+		for _, name := range slices.Sorted(maps.Keys(table)) {
+			if !yield(name, table[name]) {
+				return
+			}
+		}
 	}
 }
 

@@ -1851,7 +1851,7 @@ type JoinRequest struct {
 	// no claim.
 	Store     bool   `protobuf:"varint,4,opt,name=store,proto3" json:"store,omitempty"`
 	ClusterId string `protobuf:"bytes,5,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	// mixed_move_timeouts means that the node can lead members with other move timeouts.
+	// mixed_move_timeouts is unused, because every node can lead members with other move timeouts.
 	MixedMoveTimeouts bool `protobuf:"varint,6,opt,name=mixed_move_timeouts,json=mixedMoveTimeouts,proto3" json:"mixed_move_timeouts,omitempty"`
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache

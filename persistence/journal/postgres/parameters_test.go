@@ -40,3 +40,19 @@ func TestRejectedParameterFailsStart(t *testing.T) {
 
 	captureLog(t, urlOf(server)+"&tcp_user_timeout=5000&lock_timeout=5s") // the server knows these
 }
+
+// A node waits for a role or a tablespace, because a migration may create it after the node has started.
+func TestParameterWithMissingObject(t *testing.T) {
+	for parameter, waits := range map[string]bool{
+		"role=late": true, "default_tablespace=late": true, "client_encoding=auto": false, "timezone=Nowhere": false,
+	} {
+		_, err := postgres.Open(t.Context(), postgres.Config{URL: urlOf(server) + "&" + parameter})
+		if err == nil || errors.Is(err, journal.ErrUnavailable) != waits {
+			t.Errorf("%s: got %v, want an error for which ErrUnavailable is %v", parameter, err, waits)
+		}
+	}
+
+	execSQL(t, "CREATE ROLE late SUPERUSER")
+	t.Cleanup(func() { execSQL(t, "DROP OWNED BY late CASCADE", "DROP ROLE late") })
+	captureLog(t, urlOf(server)+"&role=late")
+}

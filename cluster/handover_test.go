@@ -46,13 +46,13 @@ func TestDeathDuringLeadershipTransferIsCommittedAfterIt(t *testing.T) {
 func TestLeavingLeaderExitsWhenSuccessorIsLost(t *testing.T) {
 	slowtest.Skip(t)
 	sample := slowtest.Every(3)
-	for name, lose := range map[string]func(r *rig, l, next *node){
+	for name, lose := range slowtest.Sorted(map[string]func(r *rig, l, next *node){
 		"killed":            func(_ *rig, _, next *node) { next.kill() },
 		"frozen":            func(r *rig, _, next *node) { r.net.Hang(next.self) },
 		"cut off":           func(r *rig, l, next *node) { r.net.Cut(l.self, next.self) },
 		"cannot reply":      func(r *rig, l, next *node) { r.net.CutOneWay(next.self, l.self) },
 		"cannot be reached": func(r *rig, l, next *node) { r.net.CutOneWay(l.self, next.self) },
-	} {
+	}) {
 		t.Run(name, func(t *testing.T) {
 			sample.Select(t)
 			inBubble(t, func(t *testing.T, r *rig) {

@@ -30,7 +30,7 @@ var refusals = map[string]func(r *rig, n, other *node){
 func eachRefusal(t *testing.T, change func(*Config), test func(t *testing.T, r *rig, victim *node, others []*node)) {
 	t.Helper()
 	sample := slowtest.Every(5)
-	for name, refuse := range refusals {
+	for name, refuse := range slowtest.Sorted(refusals) {
 		for _, leads := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, leader %v", name, leads), func(t *testing.T) {
 				sample.Select(t)

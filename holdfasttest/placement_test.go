@@ -18,14 +18,14 @@ import (
 func TestSkewedLoadOfInMemoryType(t *testing.T) {
 	slowtest.Skip(t)
 	sample := slowtest.Every(3)
-	for name, tc := range map[string]struct {
+	for name, tc := range slowtest.Sorted(map[string]struct {
 		settings sharding.Settings
 		moves    bool
 	}{
 		"default":  {sharding.Settings{}, false},
 		"balanced": {sharding.Settings{Allocation: allocation.Balanced{}}, true},
 		"transfer": {sharding.Settings{Handoff: sharding.HandoffTransfer}, true},
-	} {
+	}) {
 		t.Run(name, func(t *testing.T) {
 			sample.Select(t)
 			rooms := sharding.NewType[int]("room")

@@ -122,7 +122,7 @@ func (d *deployment) setHosts(hosts map[string]string) {
 func TestReminderScanRunsOnlyAfterChange(t *testing.T) {
 	slowtest.Skip(t)
 	sample := slowtest.Every(3)
-	for name, test := range map[string]struct {
+	for name, test := range slowtest.Sorted(map[string]struct {
 		before, after string
 		// rollback: a release that does not update the state of the scan has run in between.
 		rollback bool
@@ -133,7 +133,7 @@ func TestReminderScanRunsOnlyAfterChange(t *testing.T) {
 		"no version":      {scans: 1},
 		"default version": {before: "0.0.0", after: "0.0.0", scans: 1},
 		"rollback":        {before: "1", after: "1", rollback: true, scans: 1},
-	} {
+	}) {
 		t.Run(name, func(t *testing.T) {
 			sample.Select(t)
 			synctest.Test(t, func(t *testing.T) {

@@ -412,7 +412,7 @@ func TestRetriesWithMemoryLimit(t *testing.T) {
 func TestSuspendedSlotWaits(t *testing.T) {
 	slowtest.Skip(t)
 	sample := slowtest.Every(3)
-	for name, tt := range map[string]struct {
+	for name, tt := range slowtest.Sorted(map[string]struct {
 		level       admission.Pressure
 		n, inMemory int
 		crash       bool
@@ -420,7 +420,7 @@ func TestSuspendedSlotWaits(t *testing.T) {
 		"full queue":      {n: workflow.MaxQueue + 50, inMemory: workflow.MaxQueue + 50},
 		"pressure":        {level: admission.Evicting, n: 80},
 		"crash of keeper": {n: 80, inMemory: 80, crash: true},
-	} {
+	}) {
 		t.Run(name, func(t *testing.T) {
 			sample.Select(t)
 			bubble(t, func(t *testing.T) {

@@ -69,7 +69,7 @@ func TestReadingLeavesSQLiteUnchanged(t *testing.T) {
 	sample := slowtest.Every(3)
 	old, err := os.ReadFile(release1 + "bank/bank.sqlite")
 	mustSucceed(t, err)
-	for name, data := range map[string][]byte{"empty": nil, "release 1": old, "layout 1": old} {
+	for name, data := range slowtest.Sorted(map[string][]byte{"empty": nil, "release 1": old, "layout 1": old}) {
 		t.Run(name, func(t *testing.T) {
 			sample.Select(t)
 			path := filepath.Join(t.TempDir(), "bank.db")

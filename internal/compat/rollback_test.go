@@ -75,10 +75,10 @@ func stateInCents(written bool) counter {
 func TestRollbackDoesNotDelayCalls(t *testing.T) {
 	slowtest.Skip(t)
 	sample := slowtest.Every(2)
-	for name, releases := range map[string][3]counter{
+	for name, releases := range slowtest.Sorted(map[string][3]counter{
 		"events": {inUnits(), inCents(true), inCents(false)},
 		"states": {stateInUnits(), stateInCents(true), stateInCents(false)},
-	} {
+	}) {
 		t.Run(name, func(t *testing.T) {
 			sample.Select(t)
 			change(t, []sharding.Entity{releases[0]}, func(c changing) {

@@ -44,7 +44,7 @@ func (s streamReads) TailSlices(ctx context.Context, entityType string, after ma
 func TestReadsInFailover(t *testing.T) {
 	slowtest.Skip(t)
 	sample := slowtest.Every(3)
-	for name, c := range map[string]struct {
+	for name, c := range slowtest.Sorted(map[string]struct {
 		types  int
 		poller bool
 		reads  int64
@@ -52,7 +52,7 @@ func TestReadsInFailover(t *testing.T) {
 		"3 types":            {3, true, 500},
 		"100 types":          {100, true, 500},
 		"one slice per read": {3, false, 1600},
-	} {
+	}) {
 		t.Run(name, func(t *testing.T) {
 			sample.Select(t)
 			synctest.Test(t, func(t *testing.T) {

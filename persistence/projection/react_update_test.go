@@ -165,7 +165,7 @@ func TestReactionWithUnknownField(t *testing.T) {
 		}
 		return complete, partial
 	}
-	for name, last := range map[string][]sharding.Entity{"update": vouchers, "rollback": plain} {
+	for name, last := range slowtest.Sorted(map[string][]sharding.Entity{"update": vouchers, "rollback": plain}) {
 		t.Run(name, func(t *testing.T) {
 			sample.Select(t)
 			holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 2, Entities: plain}, func(c *holdfasttest.Cluster) {

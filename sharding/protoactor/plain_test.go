@@ -227,7 +227,7 @@ func observeAsEntities(t *testing.T, program func(w *world) *actor.Props) map[st
 func TestSameAsPlainSystem(t *testing.T) {
 	slowtest.Skip(t)
 	sample := slowtest.Every(4)
-	for name, program := range programs {
+	for name, program := range slowtest.Sorted(programs) {
 		t.Run(name, func(t *testing.T) {
 			sample.Select(t)
 			want, got := observeInPlainSystem(t, program), observeAsEntities(t, program)

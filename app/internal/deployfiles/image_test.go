@@ -24,14 +24,14 @@ func TestImageScript(t *testing.T) {
 		goMod       = "module example.com/shop\ngo 1.26\nrequire " + library + " v0.0.0\nreplace " + library + " => ../holdfast\nrequire example.com/money v0.0.0\n"
 		money       = "replace example.com/money v0.0.0 => ../money\n"
 	)
-	for name, tt := range map[string]struct {
+	for name, tt := range slowtest.Sorted(map[string]struct {
 		goMod, goWork string
 		vendor        bool
 	}{
 		"module":    {goMod: goMod + money},
 		"vendored":  {goMod: goMod + money, vendor: true},
 		"workspace": {goMod: goMod, goWork: "go 1.26\nuse ./shop\nuse ./money\nreplace example.com/money v0.0.0 => ./money\n"},
-	} {
+	}) {
 		t.Run(name, func(t *testing.T) {
 			sample.Select(t)
 			root := t.TempDir()

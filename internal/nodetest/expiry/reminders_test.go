@@ -58,7 +58,7 @@ func eraseAll(t *testing.T, store journal.Journal, ids []string) {
 func TestReminderAfterManyErasures(t *testing.T) {
 	slowtest.Skip(t)
 	sample := slowtest.Every(5)
-	for name, test := range map[string]struct {
+	for name, test := range slowtest.Sorted(map[string]struct {
 		durable, sql bool
 		last         []session
 		erased       int
@@ -68,7 +68,7 @@ func TestReminderAfterManyErasures(t *testing.T) {
 		"durable state":        {durable: true, last: []session{{"gone"}}, erased: 3000},
 		"SQLite":               {sql: true, last: []session{{"gone"}}, erased: 3000},
 		"SQLite durable state": {sql: true, durable: true, erased: 3000},
-	} {
+	}) {
 		t.Run(name, func(t *testing.T) {
 			sample.Select(t)
 			synctest.Test(t, func(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 	"github.com/holdfast-go/holdfast/holdfasttest"
 	"github.com/holdfast-go/holdfast/internal/call/rerun"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
+	"github.com/holdfast-go/holdfast/problems"
 	"github.com/holdfast-go/holdfast/schedule"
 	"github.com/holdfast-go/holdfast/sharding"
 )
@@ -61,6 +62,9 @@ func TestScheduleAfterWrongClock(t *testing.T) {
 			var got string
 			for _, p := range c.Node(0).Problems(c.Context()).Problems {
 				got += p.What + ": " + p.Do
+				if p.Kind != problems.DaemonFailing {
+					c.Errorf("%s: got the problem %s, want %s", name, p.Kind, problems.DaemonFailing)
+				}
 			}
 			if runs.Load() != wantRuns || !strings.Contains(got, wantProblem) || (got == "") != (wantProblem == "") {
 				c.Errorf("%s: got %d runs and the problems %q, want %d and %q", name, runs.Load(), got, wantRuns, wantProblem)

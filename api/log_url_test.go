@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"net/http"
 	"net/url"
 	"strings"
 	"sync"
@@ -87,4 +88,15 @@ func TestFailedSocketLogsNoPath(t *testing.T) {
 		t.Fatalf("got %v, want the status 1011", err)
 	}
 	log.wantOnlyHost(t, "socket failed")
+}
+
+func TestFailedCallerLogsNoPath(t *testing.T) {
+	var log urlLog
+	m := newMux(t)
+	m.Logger = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))
+	m.Caller = func(*http.Request) (api.Caller, error) { return api.Caller{}, errSecretURL }
+	api.HandleFunc(m, "POST /notices", func(context.Context, sharding.Router, string, struct{}) (int, error) { return 0, nil })
+
+	record(t.Context(), m, http.MethodPost, "/notices", "")
+	log.wantOnlyHost(t, "request not authenticated")
 }

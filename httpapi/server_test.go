@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"net/url"
 	"strings"
 	"testing"
 	"time"
@@ -184,6 +185,19 @@ func TestUnbindServesExistingConnections(t *testing.T) {
 	stop()
 	if err := <-ended; err != nil {
 		t.Errorf("Run got %v, want nil", err)
+	}
+}
+
+func TestHandlerPanicLogsNoPath(t *testing.T) {
+	var log recorder
+	s := listen(t, httpapi.ServerConfig{Logger: slog.New(&log), Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+		panic(&url.Error{Op: "Post", URL: "https://chat.test/SECRET", Err: io.EOF})
+	})})
+	run(t, s)
+
+	get(t, client(t), "http://"+s.Addr()+"/")
+	if got := log.text(); strings.Contains(got, "SECRET") || !strings.Contains(got, "chat.test") {
+		t.Errorf("got the log %s, want only the host", got)
 	}
 }
 

@@ -16,6 +16,9 @@ const omitted = "…"
 var quotedURL = regexp.MustCompile(
 	`(?:\b(?:Get|Head|Post|Put|Patch|Delete|Options|parse|Location header) "|\w "\w+://)(?:[^"\\]|\\.)*(?:": |\\?$)`)
 
+// quotedPort matches the cause of a parse error that quotes the start of a password with an unescaped "/", "?" or "#".
+var quotedPort = regexp.MustCompile(`invalid port "(?:[^"\\]|\\.)*" after host`)
+
 // Origin returns the scheme and host of a URL, which may be invalid. It returns "…" if there is no host.
 func Origin(text string) string {
 	scheme, rest, _ := strings.Cut(text, "//")
@@ -32,6 +35,7 @@ func Origin(text string) string {
 
 // Text returns the text of an error, in which the URL of each *url.Error is replaced with its [Origin].
 func Text(text string) string {
+	text = quotedPort.ReplaceAllLiteralString(text, "invalid port after host")
 	return quotedURL.ReplaceAllStringFunc(text, func(match string) string {
 		operation, rest, _ := strings.Cut(match, ` "`)
 		quoted, complete := strings.CutSuffix(rest, `": `)

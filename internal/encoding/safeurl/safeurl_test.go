@@ -47,6 +47,13 @@ func TestNestedAndTruncatedErrors(t *testing.T) {
 	}
 }
 
+func TestParseErrorOmitsPassword(t *testing.T) {
+	_, err := url.Parse("https://anna:SECRET/SECRET@chat.test") //nolint:staticcheck // the URL is invalid on purpose
+	if got, want := safeurl.Error(err).Error(), `parse "…": invalid port after host`; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
 func TestOtherErrorsAreUnchanged(t *testing.T) {
 	for _, err := range []error{
 		nil,

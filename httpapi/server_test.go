@@ -48,9 +48,9 @@ func client(t *testing.T) *http.Client {
 	return &http.Client{Transport: tr, Timeout: waittest.Limit(t)}
 }
 
-func get(t *testing.T, c *http.Client, url string) (status int, body string, header http.Header) {
+func get(t *testing.T, c *http.Client, target string) (status int, body string, header http.Header) {
 	t.Helper()
-	return call(t, c, http.MethodGet, url, "")
+	return call(t, c, http.MethodGet, target, "")
 }
 
 func TestPortInUseIsExplained(t *testing.T) {

@@ -1,12 +1,10 @@
 package holdfasttest
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"strings"
 	"testing"
-	"time"
 )
 
 // login writes a member that it does not read.
@@ -58,9 +56,7 @@ func TestUnknownFieldIsReportedWithoutKeys(t *testing.T) {
 	t.Run("errors", func(t *testing.T) {
 		runUpdate(t, Config{Nodes: 2}, onAllNodes, old.entities(), next.entities(), func(c *Cluster) {
 			for name, call := range next.calls(q) {
-				ctx, cancel := context.WithTimeout(c.Context(), time.Second)
-				text := fmt.Sprint(call(ctx, c.Node(0), name))
-				cancel()
+				text := fmt.Sprint(callUntilDeadline(c, call, name))
 				if !strings.Contains(text, "it has *.Discount, which") {
 					c.Errorf("%s: got %s, want an error about *.Discount", name, text)
 				}

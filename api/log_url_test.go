@@ -14,6 +14,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/api"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
+	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
@@ -64,6 +65,24 @@ func TestFailedStreamLogsNoPath(t *testing.T) {
 	write(t, n, "a", "fail")
 	f.wantProblem(`"status":500`)
 	log.wantOnlyHost(t, "stream failed")
+}
+
+func TestFailedEventFunctionLogsNoPath(t *testing.T) {
+	var log urlLog
+	n := nodeWith(t, nil, notes)
+	m := quietMux(n)
+	m.Logger = slog.New(slog.NewTextHandler(&log, nil))
+	api.Follow(m, "GET /x/{id}", api.Events(notes,
+		func(text string) any { return text },
+		func(persistence.Recorded[string]) any { panic(errSecretURL) }))
+
+	f := newSite(t, m, false).follow("/x/a")
+	f.want(`state ""`)
+	write(t, n, "a", "fail")
+	if got := f.next(); !strings.HasPrefix(got, "problem ") || strings.Contains(got, "SECRET") {
+		t.Errorf("got %s, want a problem without the path", got)
+	}
+	log.wantOnlyHost(t, "event cannot be sent")
 }
 
 func TestFailedSocketLogsNoPath(t *testing.T) {

@@ -4,6 +4,9 @@ import (
 	"context"
 	"errors"
 	"io"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -81,6 +84,27 @@ func serve(ctx context.Context, t *testing.T, p app.Program, args ...string) (co
 		"--api-addr=" + addrs[0], "--management-addr=" + addrs[1], "--cluster-addr=" + addrs[2],
 	}, args...), io.Discard, &out)
 	return code, out.String()
+}
+
+func TestServeWarnsOfDefaultJournalInPod(t *testing.T) {
+	api := httptest.NewServer(http.NotFoundHandler())
+	defer api.Close()
+	host, port, _ := strings.Cut(api.Listener.Addr().String(), ":")
+	t.Setenv("KUBERNETES_SERVICE_HOST", host)
+	t.Setenv("KUBERNETES_SERVICE_PORT", port)
+
+	defer slog.SetDefault(slog.Default())
+	var log strings.Builder
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	p := shop()
+	p.Config.Logger = slog.New(slog.NewTextHandler(&log, nil))
+	p.Background = func(context.Context, *holdfast.Node) error { stop(); return nil }
+
+	code, stderr := serve(ctx, t, p, "--data="+t.TempDir())
+	if code != 0 || !strings.Contains(log.String(), "set HOLDFAST_STORE") {
+		t.Errorf("got exit code %d and %q, want 0 and a warning about the journal in the log:\n%s", code, stderr, &log)
+	}
 }
 
 // Background can still call entities after it was canceled, and deferred functions run last.

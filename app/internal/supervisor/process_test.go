@@ -15,12 +15,12 @@ func TestNodesDieWithTheirParent(t *testing.T) {
 	node := fake("parent", "parent")
 	parent := exec.CommandContext(t.Context(), node.Path)
 	parent.Env = node.Env
-	checkChildDies(t, parent)
+	checkChildDies(t, parent, (*os.Process).Kill)
 }
 
-// checkChildDies runs a process that starts a child in the role "calls" and prints "started". It kills that process, and
-// checks that the child exits.
-func checkChildDies(t *testing.T, parent *exec.Cmd) {
+// checkChildDies runs a process that starts a child in the role "calls" and prints "started". It passes that process
+// to kill, and checks that the child exits.
+func checkChildDies(t *testing.T, parent *exec.Cmd, kill func(*os.Process) error) {
 	t.Helper()
 	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	if err != nil {
@@ -49,7 +49,7 @@ func checkChildDies(t *testing.T, parent *exec.Cmd) {
 	if _, err := conn.Read(make([]byte, 1)); err != nil {
 		t.Fatalf("the child did not call: %v", err)
 	}
-	if err := parent.Process.Kill(); err != nil {
+	if err := kill(parent.Process); err != nil {
 		t.Fatal(err)
 	}
 	if err := parent.Wait(); err == nil {

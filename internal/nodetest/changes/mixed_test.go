@@ -2,8 +2,10 @@ package changes_test
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"log/slog"
+	"maps"
 	"strings"
 	"testing"
 	"time"
@@ -119,5 +121,39 @@ func TestUnknownRequestFields(t *testing.T) {
 		if got := strings.Count(log.String(), text); got != want*runs {
 			t.Errorf("got %d warnings with %q, want %d", got, text, want*runs)
 		}
+	}
+}
+
+// subscribers drops the addresses that have opted out when it is decoded.
+type subscribers map[string]string
+
+func (s *subscribers) UnmarshalJSON(data []byte) error {
+	err := json.Unmarshal(data, (*map[string]string)(s))
+	maps.DeleteFunc(*s, func(_, status string) bool { return status == "out" })
+	return err
+}
+
+// A map entry that the owner drops looks like an unknown field, but its key may be personal data.
+func TestUnknownRequestFieldsOmitKeys(t *testing.T) {
+	type mailing struct{ To subscribers }
+	before, after := sharding.NewType[int]("list"), sharding.NewType[int]("list")
+	sharding.Handle(before, "send", func(*int, mailing) (int, error) { return 0, nil })
+	send := sharding.Handle(after, "send", func(*int, map[string]map[string]string) (int, error) { return 0, nil })
+
+	var log strings.Builder
+	logger := slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))
+	cfg := holdfasttest.Config{Runs: 1, Nodes: 2, Logger: logger, Entities: []sharding.Entity{before}}
+	holdfasttest.Run(t, cfg, func(c *holdfasttest.Cluster) {
+		c.Replace(0, after)
+		time.Sleep(20 * time.Second)
+
+		newer := map[string]map[string]string{"To": {"anna": "out"}, "Subject": {"en": "News"}}
+		for i := range 100 {
+			must(send.Ask(c.Context(), c.Node(0), fmt.Sprint(i), newer))
+		}
+	})
+
+	if got := log.String(); !strings.Contains(got, "field=Subject") || strings.Contains(got, "anna") {
+		t.Errorf("got the log %s, want a warning about Subject without the map's key", got)
 	}
 }

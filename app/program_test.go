@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -93,17 +94,26 @@ func TestServeWarnsOfDefaultJournalInPod(t *testing.T) {
 	t.Setenv("KUBERNETES_SERVICE_HOST", host)
 	t.Setenv("KUBERNETES_SERVICE_PORT", port)
 
+	// Unlike a buffer, a file can be read while another goroutine is still logging.
+	logFile, err := os.Create(filepath.Join(t.TempDir(), "node.log"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer logFile.Close() //nolint:errcheck // it has been read by then
 	defer slog.SetDefault(slog.Default())
-	var log strings.Builder
+
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	p := shop()
-	p.Config.Logger = slog.New(slog.NewTextHandler(&log, nil))
+	p.Config.Logger = slog.New(slog.NewTextHandler(logFile, nil))
 	p.Background = func(context.Context, *holdfast.Node) error { stop(); return nil }
+	if code, stderr := serve(ctx, t, p, "--data="+t.TempDir()); code != 0 {
+		t.Fatalf("got exit code %d and %q, want 0", code, stderr)
+	}
 
-	code, stderr := serve(ctx, t, p, "--data="+t.TempDir())
-	if code != 0 || !strings.Contains(log.String(), "set HOLDFAST_STORE") {
-		t.Errorf("got exit code %d and %q, want 0 and a warning about the journal in the log:\n%s", code, stderr, &log)
+	log, err := os.ReadFile(logFile.Name())
+	if err != nil || !strings.Contains(string(log), "set HOLDFAST_STORE") {
+		t.Errorf("got the log %s and %v, want a warning about the journal", log, err)
 	}
 }
 

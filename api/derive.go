@@ -49,8 +49,8 @@ type Options struct {
 	// NoStream prevents clients from requesting a GET route as a stream of updates. A request that
 	// accepts only text/event-stream gets status 406.
 	NoStream bool
-	// WriteHidesNothing declares that streams, which do not use [Mux.Write], may show whole replies. It
-	// suppresses the warning about routes that have both.
+	// WriteHidesNothing allows streams on a GET route that has a [Mux.Write] function. Streams do not
+	// use that function, so they show whole replies. Without this option, Write implies NoStream.
 	WriteHidesNothing bool
 	// History limits how many missed events are replayed to a client that reconnects to a
 	// [Follow] route with Last-Event-ID. A client that has missed more events receives the

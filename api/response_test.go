@@ -65,15 +65,15 @@ func TestConditionalRequests(t *testing.T) {
 	}
 }
 
-func TestMiddlewareMayEvaluatePreconditions(t *testing.T) {
+func TestPreconditionBehindMiddleware(t *testing.T) {
 	for _, tt := range []struct {
 		name                 string
 		with, outer, callers bool
 		want                 int
 	}{
 		{name: "no middleware", want: 412},
-		{name: "With", with: true, want: 200},
-		{name: "around the Mux", outer: true, want: 200},
+		{name: "With", with: true, want: 412},
+		{name: "around the Mux", outer: true, want: 412},
 		{name: "with a Caller", with: true, outer: true, callers: true, want: 412},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

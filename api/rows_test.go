@@ -41,3 +41,37 @@ func TestRowsFindTheirFieldsByName(t *testing.T) {
 		}
 	}
 }
+
+func TestRowsWithAmbiguousValues(t *testing.T) {
+	db, err := sqlite.OpenView(t.Context(), filepath.Join(t.TempDir(), "view"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = db.Close() }()
+
+	type row struct {
+		ID    string         `json:"id"`
+		Bits  int            `json:"Mb"`
+		Bytes int            `json:"MB"`
+		Doc   map[string]any `json:"doc"`
+		Inner struct {
+			List  []any
+			Sizes []int64
+		} `json:"nested"`
+	}
+	for query, want := range map[string]string{
+		`SELECT * FROM (SELECT 'order' AS id) JOIN (SELECT 'customer' AS ID)`: "two columns",
+		`SELECT 1 AS mb`: "differ only in case",
+		`SELECT '{"id":9007199254740993}' AS doc`:                       "rounded",
+		`SELECT '{"Sizes":[null],"List":[9007199254740993]}' AS nested`: "rounded",
+	} {
+		if got, err := api.Rows[row](db.QueryContext(t.Context(), query)); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %+v, %v, want %q", query, got, err, want)
+		}
+	}
+
+	got, err := api.Rows[row](db.QueryContext(t.Context(), `SELECT 80 AS "Mb", 10 AS "MB", '{"Sizes":[null,9007199254740993]}' AS nested`))
+	if err != nil || got[0].Bits != 80 || got[0].Bytes != 10 || got[0].Inner.Sizes[1] != 9007199254740993 {
+		t.Errorf("got %+v, %v, want the selected values", got, err)
+	}
+}

@@ -14,6 +14,8 @@ type decimals struct {
 	Amount   float64     `json:"amount,omitempty" multipleOf:"0.01"`
 	Discount float64     `json:"discount,omitempty" exclusiveMinimum:"0.3" exclusiveMaximum:"0.8"`
 	Weight   float32     `json:"weight,omitempty" minimum:"0.7" maximum:"1.1" multipleOf:"0.1"`
+	Rate     float64     `json:"rate,omitempty" exclusiveMinimum:"0" exclusiveMaximum:"1"`
+	Shares   []float32   `json:"shares,omitempty" exclusiveMinimum:"0" exclusiveMaximum:"1"`
 	Serial   int64       `json:"serial,omitempty" maximum:"9007199254740993"`
 	Rates    []float32   `json:"rates,omitempty" enum:"0.07,0.19"`
 	Quoted   float64     `json:"quoted,omitempty,string" minimum:"0.01"`
@@ -31,7 +33,9 @@ func TestDecimalBounds(t *testing.T) {
 		{"price", "%s", []string{"0.01", "1e-2", "99.99", "99.989999999999994"}, []string{"0.009", "99.991"}},
 		{"tax", "%s", []string{"0.07", "0.190"}, []string{"0.08"}},
 		{"amount", "%s", []string{"19.99", "-0.07", "0", "0.10000000000000001"}, []string{"19.995"}},
-		{"discount", "%s", []string{"0.31", "0.79999999999999999"}, []string{"0.3", "0.8", "0.80"}},
+		{"discount", "%s", []string{"0.31", "0.7999999999"}, []string{"0.3", "0.8", "0.80", "0.80000000000000000001", "0.30000000000000000001"}},
+		{"rate", "%s", []string{"1e-300", "0.999"}, []string{"1e-400", "0.99999999999999999999"}},
+		{"shares", "[0.5,%s]", []string{"1e-30"}, []string{"1e-60", "0.999999999"}},
 		{"weight", "%s", []string{"0.7", "0.9", "1.1"}, []string{"0.6", "0.75", "1.2"}},
 		{"serial", "%s", []string{"9007199254740993"}, []string{"9007199254740994"}},
 		{"rates", "[0.19,%s]", []string{"0.07"}, []string{"0.08"}},

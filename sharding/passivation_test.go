@@ -394,7 +394,7 @@ func TestOnStopRunsUnlessEntityFailed(t *testing.T) {
 			case 13:
 				panic("unlucky")
 			case 14:
-				return 0, errors.New("a failure")
+				return 0, errors.Join(errors.New("a failure"), sharding.ErrStop)
 			case 15:
 				return 0, sharding.ErrStop
 			}

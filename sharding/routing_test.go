@@ -158,12 +158,12 @@ func TestPanicFailsCallAndResetsEntity(t *testing.T) {
 			if how == "panic" {
 				panic("boom")
 			}
-			return 0, errors.New(how)
+			return 0, errors.Join(errors.New(how), sharding.ErrStop)
 		})
 		w := newWorld(t, 2, nil, typ)
 		ctx := within(t, time.Minute)
 		for _, n := range w.Nodes {
-			for _, how := range []string{"panic", "error"} {
+			for _, how := range []string{"panic", "stop"} {
 				if got, err := add.Ask(ctx, n, "x", 5); err != nil || got != 5 {
 					t.Fatalf("got %d, %v, want 5 of a fresh entity", got, err)
 				}
@@ -175,6 +175,31 @@ func TestPanicFailsCallAndResetsEntity(t *testing.T) {
 			}
 		}
 	})
+}
+
+// A failed command restarts an entity only if OnStart can rebuild its state.
+func TestStateAfterFailedCommand(t *testing.T) {
+	for loads, want := range map[bool]int{false: 7, true: 102} {
+		bubble(t, func(t *testing.T) {
+			typ, add := counterType(1)
+			fail := sharding.Handle(typ, "fail", func(*counter, int) (int, error) { return 0, errors.New("a failure") })
+			if loads {
+				sharding.OnStart(typ, func(_ context.Context, _ string, s *counter) error {
+					s.N = 100
+					return nil
+				})
+			}
+			node, ctx := newWorld(t, 1, nil, typ).Nodes[0], within(t, time.Minute)
+
+			_, err := add.Ask(ctx, node, "x", 5)
+			wantCode(t, err, "")
+			_, err = fail.Ask(ctx, node, "x", 0)
+			wantCode(t, err, sharding.Failed)
+			if got, err := add.Ask(ctx, node, "x", 2); got != want || err != nil {
+				t.Errorf("with OnStart %t: got %d, %v, want %d", loads, got, err, want)
+			}
+		})
+	}
 }
 
 func TestAskUsesDefaultTimeout(t *testing.T) {

@@ -17,7 +17,7 @@ func (h *host) startsCalls() bool {
 }
 
 // shouldReturnBacklog reports whether a stopping shard should leave its queued calls to the next owner. A command that
-// is still running at the deadline is canceled, and its failure resets the state that the move was meant to transfer.
+// is still running at the deadline is canceled, and its failure can reset the state that the move was meant to transfer.
 // The slot's lock is held.
 func (h *host) shouldReturnBacklog(now time.Time) bool {
 	s := h.slot

@@ -20,11 +20,11 @@ import (
 func TestReleasedInterfacesExist(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
-	now := offers(t)
+	now, removed := offers(t), announcedRemovals(t)
 	forEachRelease(t, func(t *testing.T, r release) {
 		for _, line := range r.lines(t, "offers.txt") {
-			if _, there := slices.BinarySearch(now, line); !there {
-				t.Errorf("gone: %s", line)
+			if _, there := slices.BinarySearch(now, line); !there && !removed.includeOffer(line) {
+				t.Errorf("gone, but not under \"Removed\" in the changelog: %s", line)
 			}
 		}
 	})

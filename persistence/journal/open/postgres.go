@@ -22,7 +22,7 @@ func postgresOpener(text string) (opener, error) {
 
 	var warn sync.Once // the opener is called again while the server is unavailable
 	return func(ctx context.Context, c Config) (Store, error) {
-		warn.Do(func() { warnAboutDropped(ctx, c.Logger, text) })
+		warn.Do(func() { warnAboutOverridden(ctx, c.Logger, text) })
 
 		cfg := cfg
 		cfg.Retention, cfg.Logger, cfg.ReadOnly = c.Retention, c.Logger, c.ReadOnly
@@ -36,7 +36,7 @@ func postgresView(text string) (*sql.DB, error) {
 		return nil, err
 	}
 
-	warnAboutDropped(context.Background(), slog.Default(), text)
+	warnAboutOverridden(context.Background(), slog.Default(), text)
 	return postgres.OpenView(cfg)
 }
 
@@ -49,7 +49,11 @@ func parsePostgres(text string) (postgres.Config, error) {
 	// The driver parses URLs as libpq does, which accepts more than url.Parse.
 	cfg := postgres.Config{URL: text}
 	base, query, _ := strings.Cut(text, "?")
-	q, _ := url.ParseQuery(query) // skips malformed parameters
+	if err := checkParameters(query); err != nil {
+		return postgres.Config{}, err
+	}
+
+	q, _ := url.ParseQuery(query) // skips values with a semicolon, which schema and auth do not have
 	if q.Has("schema") || q.Has("auth") {
 		cfg.Schema = q.Get("schema")
 		switch auth := q.Get("auth"); auth {
@@ -73,9 +77,8 @@ func parsePostgres(text string) (postgres.Config, error) {
 
 // buildDriverQuery returns a query without schema and auth. Unless it is empty, it starts with a question mark.
 //
-// Values are decoded as in the driver, so a plus sign is not a space. For compatibility, the syntax is more lenient
-// than the driver's: values may contain spaces and equal signs, and malformed parameters are ignored. Parameters are
-// sorted, so sslmode overrides ssl.
+// Values are decoded as in the driver, so a plus sign is not a space. The syntax is more lenient than the driver's:
+// values may contain spaces and equal signs. Parameters are sorted, so sslmode overrides ssl.
 func buildDriverQuery(query string) string {
 	kept := url.Values{}
 	for pair := range strings.SplitSeq(query, "&") {
@@ -98,8 +101,8 @@ func parseParameter(pair string) (name, value string, ok bool) {
 	return name, value, pair != "" && nameErr == nil && valueErr == nil && !hasSemicolonSeparator(rawName, rawValue)
 }
 
-// warnAboutDropped logs the name of each parameter that has no effect. log may be nil.
-func warnAboutDropped(ctx context.Context, log *slog.Logger, text string) {
+// warnAboutOverridden logs the name of each parameter that has no effect. log may be nil.
+func warnAboutOverridden(ctx context.Context, log *slog.Logger, text string) {
 	_, query, _ := strings.Cut(text, "?")
 	q, _ := url.ParseQuery(query) // as in parsePostgres
 	if log == nil {
@@ -116,26 +119,23 @@ func warnAboutDropped(ctx context.Context, log *slog.Logger, text string) {
 	if q.Has("pool_max_conns") {
 		warn("pool_max_conns", "remove it, or set Connections in postgres.Config")
 	}
+}
 
-	// Without the store's own parameters, the driver gets the URL unchanged.
-	if !q.Has("schema") && !q.Has("auth") {
-		return
-	}
-
+// checkParameters rejects a query with a parameter that would be dropped or misread. The error contains no values.
+func checkParameters(query string) error {
+	all, _ := url.ParseQuery(query) // as in parsePostgres
 	for pair := range strings.SplitSeq(query, "&") {
-		name, _, used := parseParameter(pair)
-		if name == "schema" || name == "auth" { // only the first valid value counts
+		name, _, ok := parseParameter(pair)
+		if name == "schema" || name == "auth" { // a repetition must have the same value
 			own, _ := url.ParseQuery(pair)
-			used = own.Has(name) && own.Get(name) == q.Get(name)
+			ok = own.Has(name) && own.Get(name) == all.Get(name)
 		}
-		if used || pair == "" {
-			continue
-		}
-
-		for _, dropped := range listParameterNames(pair) {
-			warn(dropped, "set each parameter once, and separate them with &; in a value, write ; as %3B and % as %25")
+		if !ok && pair != "" {
+			return fmt.Errorf("%w: cannot read the parameter %s: set each parameter once, and separate them with &; "+
+				"in a value, write ; as %%3B and %% as %%25", ErrURL, strings.Join(listParameterNames(pair), ", "))
 		}
 	}
+	return nil
 }
 
 // listParameterNames returns the names in a malformed parameter such as a=1;b=2. It omits text that may be part of a password.

@@ -4,6 +4,7 @@ package open
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"regexp"
 	"strings"
@@ -22,10 +23,9 @@ func TestPostgresURLKeepsItsMeaning(t *testing.T) {
 		{"h/d?schema=s&password=a+b%2B;c;", "h/d?password=a%2Bb%2B%3Bc%3B", "s"},
 
 		// These depend on the lenient syntax of URLs with a schema.
-		{"h/d?schema=a+b&schema=c", "h/d", "a b"},
+		{"h/d?schema=a+b&schema=a+b", "h/d", "a b"},
 		{"h/my db?%73chema=s&auth=", "h/my%20db", "s"},
 		{"h/d?&schema=s&&password=a==&application_name", "h/d?application_name=&password=a%3D%3D", "s"},
-		{"h/d?schema=s&a=100%&b=1;c=2&sslmode=disable;", "h/d", "s"},
 		{"h/d?sslmode=verify-full&ssl=true&schema=s", "h/d?ssl=true&sslmode=verify-full", "s"},
 	} {
 		got, err := parsePostgres("postgres://" + c.text)
@@ -35,22 +35,39 @@ func TestPostgresURLKeepsItsMeaning(t *testing.T) {
 	}
 }
 
-func TestDroppedParametersAreLogged(t *testing.T) {
+func TestMalformedParametersAreRejected(t *testing.T) {
+	for query, want := range map[string]string{
+		"schema=x&sslmode=verify-full;connect_timeout=5": "sslmode, connect_timeout",
+		"sslmode=verify-full;schema=x":                   "sslmode, schema",
+		"schema=x&application_name=secret%":              "application_name",
+		"auth=iam;":                                      "auth",
+		"schema=x&password=secret;secret=secret":         "password",
+		"schema=x&password=a&secret%":                    "(malformed)",
+		"schema=x&schema=secret":                         "schema",
+		"schema=x&retention=720h;sslmode=require":        "retention, sslmode",
+		"schema=x&sslmode=require;retention=720h":        "sslmode, retention",
+	} {
+		text := "postgres://u@127.0.0.1:1/d?" + query
+		_, err := View(text)
+		if !errors.Is(err, ErrURL) || !strings.Contains(err.Error(), "parameter "+want+":") || strings.Contains(err.Error(), "secret") {
+			t.Errorf("%s: got %v, want an error for %q without values", query, err, want)
+		}
+		if err := Check(text); !errors.Is(err, ErrURL) {
+			t.Errorf("%s: got %v for a journal, want ErrURL", query, err)
+		}
+	}
+}
+
+func TestOverriddenParametersAreLogged(t *testing.T) {
 	canceled, cancel := context.WithCancel(t.Context())
 	cancel()
 	parameter := regexp.MustCompile(`parameter=(\S+)`)
 
 	for query, want := range map[string]string{
-		"schema=x&sslmode=verify-full;connect_timeout=5": "sslmode connect_timeout",
-		"schema=x&application_name=secret%&auth=iam;":    "application_name auth",
-		"schema=x&password=secret;secret=secret":         "password",
-		"schema=x&password=a&secret%":                    "(malformed)",
-		"schema=x&schema=secret":                         "schema",
-		"schema=x&&sslmode=disable&password=secret;":     "",
-		"connect_timeout=5&pool_max_conns=9":             "connect_timeout pool_max_conns",
-		"schema=x&pool_max_conns=9":                      "pool_max_conns",
-		"pool_max_conn_idle_time=1m":                     "",
-		"application_name=a;":                            "",
+		"schema=x&&sslmode=disable&password=secret;": "",
+		"connect_timeout=5&pool_max_conns=9":         "connect_timeout pool_max_conns",
+		"schema=x&pool_max_conns=9":                  "pool_max_conns",
+		"pool_max_conn_idle_time=1m":                 "",
 	} {
 		open, err := postgresOpener("postgres://u@127.0.0.1:1/d?" + query)
 		if err != nil {
@@ -70,28 +87,6 @@ func TestDroppedParametersAreLogged(t *testing.T) {
 		}
 		if strings.Join(names, " ") != want || strings.Contains(log.String(), "secret") {
 			t.Errorf("%s: got %q, want warnings for %q without values", query, log.String(), want)
-		}
-	}
-}
-
-func TestViewLogsParametersAfterRetention(t *testing.T) {
-	var log strings.Builder
-	defer slog.SetDefault(slog.Default())
-	slog.SetDefault(slog.New(slog.NewTextHandler(&log, nil)))
-
-	for query, want := range map[string]int{
-		"retention=720h&sslmode=require": 0,
-		"retention=720h;sslmode=require": 2,
-		"sslmode=require;retention=720h": 2,
-	} {
-		log.Reset()
-		db, err := View("postgres://u@127.0.0.1:1/d?schema=x&" + query)
-		if err != nil {
-			t.Fatal(err)
-		}
-
-		if err := db.Close(); err != nil || strings.Count(log.String(), "parameter=") != want {
-			t.Errorf("%s: got %q and %v, want %d warnings", query, log.String(), err, want)
 		}
 	}
 }

@@ -21,6 +21,23 @@ func databaseWith(t *testing.T, encoding string) string {
 	return strings.Replace(urlOf(server), "/postgres?", "/"+name+"?", 1)
 }
 
+// journalWith returns the URL of a database in which an earlier release could have created a journal.
+func journalWith(t *testing.T, encoding string) string {
+	t.Helper()
+	url := databaseWith(t, "UTF8")
+	succeed(t, open(t, postgres.Config{URL: url}).Close())
+	name, _, _ := strings.Cut(url[strings.LastIndex(url, "/")+1:], "?")
+	execSQL(t, "UPDATE pg_database SET encoding = pg_char_to_encoding('"+encoding+"') WHERE datname = '"+name+"'")
+	return url
+}
+
+func TestNewJournalNeedsUTF8(t *testing.T) {
+	_, err := postgres.Open(t.Context(), postgres.Config{URL: databaseWith(t, "LATIN1")})
+	if err == nil || !strings.Contains(err.Error(), "UTF8; got LATIN1") {
+		t.Errorf("got %v, want an error about the encoding", err)
+	}
+}
+
 func TestWarningAboutEncoding(t *testing.T) {
 	for _, c := range []struct {
 		encoding, parameter string
@@ -33,7 +50,7 @@ func TestWarningAboutEncoding(t *testing.T) {
 		{"LATIN1", "&client_encoding=UTF8", false},
 		{"UTF8", "&client_encoding=LATIN1", true},
 	} {
-		log := captureLog(t, databaseWith(t, c.encoding)+c.parameter)
+		log := captureLog(t, journalWith(t, c.encoding)+c.parameter)
 		if got := strings.Contains(log, "journal move"); got != c.want {
 			t.Errorf("%s%s: got the log %q, want a warning = %t", c.encoding, c.parameter, log, c.want)
 		}
@@ -42,7 +59,7 @@ func TestWarningAboutEncoding(t *testing.T) {
 
 // This is the remedy in the warning.
 func TestMoveConvertsEncoding(t *testing.T) {
-	from := closing(t, open(t, postgres.Config{URL: databaseWith(t, "LATIN1")}))
+	from := closing(t, open(t, postgres.Config{URL: journalWith(t, "LATIN1")}))
 	to := closing(t, open(t, postgres.Config{URL: databaseWith(t, "UTF8")}))
 	token, ids := claimed(t, from, 1), []string{"zoë", "東京"}
 	for _, id := range ids {

@@ -25,12 +25,19 @@ func TestStuckEntitiesAreShownAndFreed(t *testing.T) {
 		}
 	})
 	c := client(t)
-	status, body, _ := get(t, c, base+"/cluster/entities/stuck")
+	for _, path := range []string{"/cluster/entities/stuck", "/cluster/shards/room%2Fchat/0/why"} {
+		if _, body, _ := get(t, c, base+path); strings.Contains(body, stuck.ID) || !strings.Contains(body, "requires a management token") {
+			t.Errorf("%s without a token: got %s, want no ID", path, body)
+		}
+	}
+
+	status, body, _ := call(t, c, "GET", base+"/cluster/entities/stuck", "", "Authorization", "Bearer "+tokenA)
 	want := `{"type":"room/chat","id":"tenant-a/42","shard":0,"method":"add","forMs":61200,"waiting":3}`
 	if status != 200 || !strings.Contains(compact(t, body), want) {
 		t.Errorf("got %d %s, want %s", status, body, want)
 	}
-	if _, body, _ := get(t, c, base+"/cluster/shards/room%2Fchat/0/why"); !strings.Contains(body, "room/chat/tenant-a/42 has been in method add for 1m1s, and 3 calls wait for it") {
+	_, body, _ = call(t, c, "GET", base+"/cluster/shards/room%2Fchat/0/why", "", "Authorization", "Bearer "+tokenA)
+	if !strings.Contains(body, "room/chat/tenant-a/42 has been in method add for 1m1s, and 3 calls wait for it") {
 		t.Errorf("got %s, want why to name the entity", body)
 	}
 

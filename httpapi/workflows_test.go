@@ -49,7 +49,9 @@ func TestWorkflowsAreShownAndSteered(t *testing.T) {
 		want, asked               string
 	}{
 		{"GET", "", "", "", 200, `"types":[{"type":"transfer","running":1,"waiting":0,"retrying":0,"blocked":0}]`, "{Type: Stage: Before: Older:0s After: Limit:100}"},
-		{"GET", "?type=transfer&stage=blocked&before=x&older=24h&after=a%2Fb&limit=5", "", "", 200, `"attempts":2`, "{Type:transfer Stage:blocked Before:x Older:24h0m0s After:a/b Limit:5}"},
+		{"GET", "?type=transfer&stage=blocked&before=x&older=24h&after=a%2Fb&limit=5", "", tokenA, 200, `"attempts":2`, "{Type:transfer Stage:blocked Before:x Older:24h0m0s After:a/b Limit:5}"},
+		{"GET", "", "", "", 200, `"id":"(ID requires a management token)"`, "{Type: Stage: Before: Older:0s After: Limit:100}"},
+		{"GET", "?after=a%2Fb", "", "", 400, "token", ""},
 		{"GET", "?stage=done", "", "", 400, "parameter-value", ""},
 		{"GET", "?older=yesterday", "", "", 400, "parameter-value", ""},
 		{"GET", "?limit=1001", "", "", 400, "parameter-value", ""},

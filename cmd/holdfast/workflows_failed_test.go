@@ -68,7 +68,7 @@ func TestListFailedWorkflows(t *testing.T) {
 	o.want("workflows erase notice a/0", "Done")
 	wantOutput(list, ": 9 failed, 4 of them")
 	t.Setenv("HOLDFAST_TOKEN", "")
-	wantOutput(list, "unexpected (details require a management token)")
+	wantOutput(list, needToken)
 }
 
 // wantMetrics checks that the metrics of the node at addr contain the given lines.

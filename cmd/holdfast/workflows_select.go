@@ -13,19 +13,22 @@ import (
 	"github.com/holdfast-go/holdfast/httpapi"
 )
 
+// needToken explains a listing that the node has redacted.
+const needToken = "IDs of workflows require the management token: set HOLDFAST_TOKEN or --token-file"
+
 // workflowsAtOnce is how many selected workflows are changed concurrently.
 const workflowsAtOnce = 16
 
 // workflowSelection identifies one workflow, or all workflows of a type that are blocked or retrying for a reason.
 type workflowSelection struct {
-	Type string `arg:"" help:"Type of the workflow."`
-	ID   string `arg:"" optional:"" help:"Id of the workflow. Required without --why."`
-	Why  string `placeholder:"TEXT" help:"Instead of an id: all blocked or retrying workflows whose reason contains this text."`
+	Type string  `arg:"" help:"Type of the workflow."`
+	ID   *string `arg:"" optional:"" help:"Id of the workflow. Required without --why."`
+	Why  string  `placeholder:"TEXT" help:"Instead of an id: all blocked or retrying workflows whose reason contains this text."`
 }
 
 // requireFilter rejects a selection of all workflows, for operations that cannot be undone.
 func (s workflowSelection) requireFilter() error {
-	if s.ID == "" && strings.TrimSpace(s.Why) == "" {
+	if s.ID == nil && strings.TrimSpace(s.Why) == "" {
 		return usagef("an id or --why is required")
 	}
 	return nil
@@ -33,11 +36,14 @@ func (s workflowSelection) requireFilter() error {
 
 // forEach calls do for each selected workflow. A failure does not stop the others.
 func (s workflowSelection) forEach(e *environment, node *api, do func(e *environment, w workflowArgs) error) error {
-	if s.ID != "" {
+	if s.ID != nil {
+		if *s.ID == "" { // as from an unset shell variable
+			return usagef("the id is empty: omit it to select multiple workflows")
+		}
 		if s.Why != "" {
 			return usagef("--why selects among all workflows of a type, and cannot be used with an id")
 		}
-		return do(e, workflowArgs{s.Type, s.ID})
+		return do(e, workflowArgs{s.Type, *s.ID})
 	}
 
 	ids, err := s.list(e, node)
@@ -87,6 +93,10 @@ func (s workflowSelection) list(e *environment, node *api) (ids []string, err er
 			if err := json.Unmarshal(raw, &page); err != nil {
 				return nil, fmt.Errorf("the response cannot be read: %w", err)
 			}
+			if page.Redacted {
+				return nil, usagef("%s", needToken)
+			}
+
 			for i := range page.Workflows {
 				if w := &page.Workflows[i]; w.Stage == stage && strings.Contains(w.Why, s.Why) {
 					ids = append(ids, w.ID)

@@ -11,6 +11,17 @@ import (
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
+// An unset shell variable must not select all workflows.
+func TestEmptyWorkflowIDIsRejected(t *testing.T) {
+	for _, operation := range []string{"retry", "cancel"} {
+		var out strings.Builder
+		code := run([]string{"workflows", operation, "transfer", "", "--url", "http://127.0.0.1:1"}, strings.NewReader(""), &out, &out)
+		if code != exitUsage || !strings.Contains(out.String(), "the id is empty") {
+			t.Errorf("%s: got the code %d and %q, want a usage error", operation, code, &out)
+		}
+	}
+}
+
 // fakeWorkflows are one that is blocked, and one that has ended.
 type fakeWorkflows struct{}
 

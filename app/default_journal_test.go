@@ -9,9 +9,11 @@ import (
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/bootstrap/platform"
 	"github.com/holdfast-go/holdfast/internal/platform/container"
+	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
 	"github.com/holdfast-go/holdfast/persistence/journal/open"
+	"github.com/holdfast-go/holdfast/sharding"
 )
 
 type wrappedJournal struct{ journal.Journal }
@@ -61,13 +63,17 @@ func TestDefaultJournalInContainer(t *testing.T) {
 
 			var log strings.Builder
 			env.Config.Logger = slog.New(slog.NewTextHandler(&log, nil))
-			reported := container.HasJournalOnRoot(f.checkDefaultJournal(t.Context(), env, opened))
-
+			if err := f.checkDefaultJournal(t.Context(), env, opened); err != nil {
+				t.Errorf("without durable types: %v", err)
+			}
 			if got := strings.Contains(log.String(), "HOLDFAST_STORE and HOLDFAST_DISCOVERY"); got != tt.warns {
 				t.Errorf("got the log %q, want a warning: %v", &log, tt.warns)
 			}
-			if want := tt.warns && container.IsOnRootFileSystem(string(f.Data)); reported != want {
-				t.Errorf("got a problem: %v, want %v", reported, want)
+
+			env.Config.Entities = []sharding.Entity{persistence.NewState[int]("account")}
+			err := f.checkDefaultJournal(t.Context(), env, opened)
+			if want := tt.warns && container.IsOnRootFileSystem(string(f.Data)); (err != nil) != want {
+				t.Errorf("with a durable type: got %v, want an error: %v", err, want)
 			}
 		})
 	}

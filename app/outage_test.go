@@ -19,8 +19,8 @@ func TestOwnStoreLostAfterFlagTakesPrecedence(t *testing.T) {
 	}
 
 	got, err := configured(t, p, "--store-lost-after=90 --shed-load")
-	if err != nil || got.StoreLostAfter != 0 || !got.HTTP.ShedLoad || own.Seconds != 90 {
-		t.Errorf("got %v, %+v, %+v, %v; want the program's own flag and ShedLoad set", got.StoreLostAfter, got.HTTP, own, err)
+	if err != nil || got.StoreLostAfter != 0 || got.HTTP.AdmitAll || own.Seconds != 90 {
+		t.Errorf("got %v, %+v, %+v, %v; want the program's own flag set, and load shedding", got.StoreLostAfter, got.HTTP, own, err)
 	}
 }
 

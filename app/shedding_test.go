@@ -19,8 +19,8 @@ func TestShedLoadSetting(t *testing.T) {
 		{"--shed-load=false", "true", true, false},
 	} {
 		t.Setenv("HOLDFAST_SHED_LOAD", tt.variable)
-		p := Program{Config: holdfast.Config{Cluster: "shop", HTTP: &holdfast.HTTP{ShedLoad: tt.program}}}
-		if got, err := configured(t, p, tt.args); err != nil || got.HTTP.ShedLoad != tt.want {
+		p := Program{Config: holdfast.Config{Cluster: "shop", HTTP: &holdfast.HTTP{AdmitAll: !tt.program}}}
+		if got, err := configured(t, p, tt.args); err != nil || got.HTTP.AdmitAll == tt.want {
 			t.Errorf("%+v: got %+v, %v", tt, got.HTTP, err)
 		}
 	}
@@ -34,7 +34,7 @@ func TestOwnShedLoadFlagTakesPrecedence(t *testing.T) {
 	if err := p.validate(p.commands()); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := configured(t, p, "--shed-load=7"); err != nil || got.HTTP.ShedLoad || own.Above != 7 {
+	if got, err := configured(t, p, "--shed-load=7"); err != nil || got.HTTP.AdmitAll || own.Above != 7 {
 		t.Errorf("got %+v, %+v, %v; want only the program's own flag set", got.HTTP, own, err)
 	}
 }

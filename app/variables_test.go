@@ -6,14 +6,23 @@ import (
 	"testing"
 )
 
-func TestSuspiciousValuesAreLogged(t *testing.T) {
-	var log strings.Builder
-	logger := slog.New(slog.NewTextHandler(&log, nil))
-	env := map[string]string{"HOLDFAST_CLUSTER": "bank # production", "HOLDFAST_ZONE": "rack#1"}
-	warnAboutComments(t.Context(), logger, func(name string) string { return env[name] })
-	warnAboutRoles(t.Context(), logger, []string{"api worker", "batch"})
-	if got := log.String(); strings.Count(got, "WARN") != 2 || !strings.Contains(got, "HOLDFAST_CLUSTER") || !strings.Contains(got, "api worker") {
-		t.Errorf("got %s, want warnings about the cluster and the first role", got)
+func TestMalformedValuesAreRejected(t *testing.T) {
+	for _, tt := range []struct{ variable, value, role, wantErr, wantLog string }{
+		{"HOLDFAST_ZONE", "rack#1", "batch", "", ""},
+		{"HOLDFAST_ZONE", "a # primary", "batch", "HOLDFAST_ZONE", ""},
+		{"HOLDFAST_CLUSTER", "bank # production", "batch", "", "HOLDFAST_CLUSTER"},
+		{"HOLDFAST_ZONE", "a", "api worker", "api worker", ""},
+	} {
+		var log strings.Builder
+		env := map[string]string{tt.variable: tt.value}
+		err := checkValues(t.Context(), slog.New(slog.NewTextHandler(&log, nil)), func(name string) string { return env[name] }, []string{tt.role})
+
+		if (err == nil) != (tt.wantErr == "") || (err != nil && !strings.Contains(err.Error(), tt.wantErr)) {
+			t.Errorf("%+v: got the error %v", tt, err)
+		}
+		if (log.Len() == 0) != (tt.wantLog == "") || !strings.Contains(log.String(), tt.wantLog) {
+			t.Errorf("%+v: got the log %q", tt, &log)
+		}
 	}
 }
 

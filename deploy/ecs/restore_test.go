@@ -14,7 +14,7 @@ import (
 // restoredAccount replaces the aws command for an account in which every table exists. $STATE has the service's parameters.
 const restoredAccount = `#!/bin/sh
 case $* in
-*"describe-stacks --stack-name bank "*) printf 'status\t\tUPDATE_COMPLETE\n'; printf 'parameter\t%s\t%s\n' Image bank:1 ${SHED-ShedLoad true} $STATE ;;
+*"describe-stacks --stack-name bank "*) printf 'status\t\tUPDATE_COMPLETE\n'; printf 'parameter\t%s\t%s\n' Image bank:1 $BEFORE $STATE ;;
 *"describe-stacks --stack-name bank-journal "*) printf 'status\t\tUPDATE_COMPLETE\nparameter\tTableName\tbank\n' ;;
 *describe-stacks*) echo None ;;
 *describe-services*) case $STATE in *ScaledTo*) echo "${STATE##* }" ;; *) echo 3 ;; esac ;;

@@ -41,18 +41,15 @@ func TestUpdateKeepsBehavior(t *testing.T) {
 	}
 
 	for _, c := range []struct{ before, args, want string }{
-		{"", "Image=bank:2", "ShedLoad=true enables it.*deployed Image=bank:2 ShedLoad=false Table"},
-		{"", "TableKey=arn:key", "deployed SecondTableKey=arn:key ShedLoad=false"},
-		{"", "ShedLoad=true", "deployed ShedLoad=true Table"},
-		{"ShedLoad true", "Image=bank:2", "deployed Image=bank:2 Table"},
-		{"ShedLoad true Size tiny", "Image=bank:2", "TinyGoMaxProcs=1 helps.*deployed Image=bank:2 Table=bank TinyGoGc= TinyGoMaxProcs=\n"},
-		{"ShedLoad true Size tiny", "TableKey=arn:key", "deployed SecondTableKey=arn:key TinyGoGc= TinyGoMaxProcs=\n"},
-		{"ShedLoad true Size tiny", "TinyGoMaxProcs=1", "deployed Table=bank TinyGoGc= TinyGoMaxProcs=1\n"},
-		{"ShedLoad true Size tiny TinyGoMaxProcs 1 TinyGoGc 200", "Image=bank:2", "deployed Image=bank:2 Table=bank\n"},
-		{"ShedLoad true Size small", "Size=tiny", "deployed Size=tiny Table=bank\n"},
+		{"", "Image=bank:2", "deployed Image=bank:2 Table"},
+		{"Size tiny", "Image=bank:2", "TinyGoMaxProcs=1 helps.*deployed Image=bank:2 Table=bank TinyGoGc= TinyGoMaxProcs=\n"},
+		{"Size tiny", "TableKey=arn:key", "deployed SecondTableKey=arn:key TinyGoGc= TinyGoMaxProcs=\n"},
+		{"Size tiny", "TinyGoMaxProcs=1", "deployed Table=bank TinyGoGc= TinyGoMaxProcs=1\n"},
+		{"Size tiny TinyGoMaxProcs 1 TinyGoGc 200", "Image=bank:2", "deployed Image=bank:2 Table=bank\n"},
+		{"Size small", "Size=tiny", "deployed Size=tiny Table=bank\n"},
 	} {
 		cmd := exec.CommandContext(t.Context(), "./up", "bank", c.args)
-		cmd.Env = append(os.Environ(), "PATH="+dir+":"+os.Getenv("PATH"), "STATE=Table bank DesiredCount 3", "SHED="+c.before)
+		cmd.Env = append(os.Environ(), "PATH="+dir+":"+os.Getenv("PATH"), "STATE=Table bank DesiredCount 3", "BEFORE="+c.before)
 		if out, err := cmd.CombinedOutput(); !regexp.MustCompile("(?s)" + c.want).Match(out) {
 			t.Errorf("%s after %q: got %v, want %q:\n%s", c.args, c.before, err, c.want, out)
 		}

@@ -71,7 +71,6 @@ spec:
             - {name: HOLDFAST_ZONE, valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}}
             - {name: HOLDFAST_DISCOVERY, value: "kubernetes:app.kubernetes.io/name=bank?port=management"}
             - {name: HOLDFAST_REQUIRED_CONTACT_POINTS, value: "1"} # the store prevents a second cluster
-            - {name: HOLDFAST_SHED_LOAD, value: "true"} # "false" disables the protection against traffic spikes
             # These two suit a quarter of a CPU and 512 MiB. Go does not see the request, so raise GOMAXPROCS together with it.
             - {name: GOMAXPROCS, value: "1"}
             - {name: GOGC, value: "200"}

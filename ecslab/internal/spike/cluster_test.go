@@ -73,7 +73,7 @@ func readTaskSettings(t *testing.T) (cpus float64, memory int64, env []string) {
 	text, err := os.ReadFile("../../../deploy/ecs/service.yaml")
 	check(t, err)
 	stack, err := template.Load(text, template.Input{Parameters: map[string]string{
-		"Image": "bank", "Vpc": "vpc-1", "Subnets": "subnet-1", "Size": *size, "ShedLoad": strconv.FormatBool(*shed),
+		"Image": "bank", "Vpc": "vpc-1", "Subnets": "subnet-1", "Size": *size,
 	}})
 	check(t, err)
 
@@ -91,11 +91,11 @@ func readTaskSettings(t *testing.T) (cpus float64, memory int64, env []string) {
 	check(t, err)
 
 	for _, name := range slices.Sorted(maps.Keys(variables)) {
-		if strings.HasPrefix(name, "GO") || name == "HOLDFAST_SHED_LOAD" {
+		if strings.HasPrefix(name, "GO") {
 			env = append(env, name+"="+variables[name])
 		}
 	}
-	return units / 1024, mib << 20, env
+	return units / 1024, mib << 20, append(env, "HOLDFAST_SHED_LOAD="+strconv.FormatBool(*shed))
 }
 
 func startCluster(t *testing.T) *cluster {

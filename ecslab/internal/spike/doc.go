@@ -1,4 +1,4 @@
-// Package spike tests that the README's program survives a traffic spike and a store stall with HTTP.ShedLoad. It runs
+// Package spike tests that the README's program survives a traffic spike and a store stall. It runs
 // three processes with the limits and the variables of a tiny task in the ECS template. It needs root, PostgreSQL, a limit
 // of 20,000 open files and the build tag ecslab.
 //

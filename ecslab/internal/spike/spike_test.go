@@ -14,7 +14,7 @@ import (
 
 var (
 	rate = flag.Int("rate", 0, "normal load in requests per second; 0 selects a quarter of the capacity")
-	shed = flag.Bool("shed", true, "set HTTP.ShedLoad")
+	shed = flag.Bool("shed", true, "enable load shedding")
 	size = flag.String("size", "tiny", "size of the tasks in the ECS template")
 
 	extraEnv = flag.String("env", "", "Go's variables that override or remove those of the template, as in 'GOMAXPROCS=32 GOGC='")

@@ -64,17 +64,13 @@ func (r *Registry) SetShedding(c Shedding) {
 		return
 	}
 
-	if c.Enabled && c.MemoryLimit == 0 {
-		r.Logger.Warn("HTTP.ShedLoad cannot protect the memory without a limit: set HTTP.MemoryLimit, or limit the container's memory")
-	}
-
 	r.shed.pacer = pacing.New(pacing.Config{Enabled: c.Enabled, Lateness: c.Lateness, OnStart: func() {
 		switch {
 		case !r.shed.started.add():
 		case c.Enabled:
 			r.Logger.Warn("pacing requests, because they can delay the node's heartbeats: add nodes or CPU")
 		default:
-			r.Logger.Warn("requests can delay the node's heartbeats: add nodes or CPU, or set HTTP.ShedLoad (--shed-load)")
+			r.Logger.Warn("requests can delay the node's heartbeats: add nodes or CPU, or enable load shedding (--shed-load, HTTP.AdmitAll)")
 		}
 	}})
 }

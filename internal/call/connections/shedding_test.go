@@ -1,32 +1,8 @@
 package connections
 
 import (
-	"log/slog"
-	"strings"
 	"testing"
 )
-
-func TestSheddingWarnsWithoutMemoryLimit(t *testing.T) {
-	onTime := func() float64 { return 0 }
-	for name, tt := range map[string]struct {
-		config Shedding
-		want   bool
-	}{
-		"without a limit":     {Shedding{Enabled: true, Lateness: onTime}, true},
-		"with a limit":        {Shedding{Enabled: true, Lateness: onTime, MemoryLimit: 1 << 30}, false},
-		"without the setting": {Shedding{Lateness: onTime}, false},
-		"in a simulation":     {Shedding{Enabled: true}, false},
-	} {
-		var log strings.Builder
-		p := newProcess(0, 0, 0, 0)
-		p.Logger = slog.New(slog.NewTextHandler(&log, nil))
-
-		p.SetShedding(tt.config)
-		if strings.Contains(log.String(), "HTTP.MemoryLimit") != tt.want {
-			t.Errorf("%s: got the log %q, want a warning: %t", name, log.String(), tt.want)
-		}
-	}
-}
 
 func TestRequestsNearMemoryLimit(t *testing.T) {
 	const limit, offered, quarter = 400 << 20, 5000, 2559

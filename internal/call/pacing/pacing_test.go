@@ -112,12 +112,19 @@ func TestPacingRelaxesAndStops(t *testing.T) {
 func TestWaitingBurstContinuesPacing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, true, conditions{0, burstQueue, 2})
-		n.offer(t.Context(), 3000)
+		n.offer(t.Context(), 6000)
 		n.now.Store(&conditions{0.2, 20, 2})
 
 		n.countAfter(sustainedAfter)
-		if got := n.countAfter(round); got != minTurns || !n.IsSustained() {
-			t.Errorf("got %d turns and sustained = %t, want %d and true", got, n.IsSustained(), minTurns)
+		if got := n.countAfter(round); got != minTurns || n.IsSustained() {
+			t.Errorf("got %d turns and sustained = %t, want %d and false", got, n.IsSustained(), minTurns)
+		}
+
+		// Requests may be dropped only if the session has been at risk.
+		n.now.Store(&conditions{startAt, 20, 2})
+		n.countAfter(round)
+		if !n.IsSustained() {
+			t.Error("pacing is not sustained after a late renewal")
 		}
 	})
 }

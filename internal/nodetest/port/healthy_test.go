@@ -15,13 +15,13 @@ import (
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 )
 
-// runWithAndWithout runs a test with both values of ShedLoad. If o.Peers is set, the peers have their own process.
+// runWithAndWithout runs a test with and without load shedding. If o.Peers is set, the peers have their own process.
 func runWithAndWithout(t *testing.T, o options, test func(p *process)) {
 	t.Helper()
 	for _, shed := range []bool{false, true} {
-		t.Run(fmt.Sprint("ShedLoad=", shed), func(t *testing.T) {
+		t.Run(fmt.Sprint("shedding=", shed), func(t *testing.T) {
 			own := o
-			own.ShedLoad = shed
+			own.AdmitAll = !shed
 			if o.Peers > 0 {
 				own.Seed = spawn(t, options{Peers: o.Peers - 1}).management
 				own.Peers = 0

@@ -33,7 +33,7 @@ const optionsEnv = "PORT_TEST_OPTIONS"
 
 // options configures a process. Sizes are in bytes.
 type options struct {
-	ShedLoad             bool
+	AdmitAll             bool
 	MemoryLimit, GoLimit int64
 	// Cache is the live memory to which the program's own data fills the process.
 	Cache int64
@@ -128,7 +128,7 @@ func startNode(o options) (_ *holdfast.Node, err error) {
 	cfg := holdfast.Config{
 		Cluster: "chat", Entities: []sharding.Entity{rooms}, Logger: slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn})),
 		Host: "127.0.0.1", ClusterPort: -1, ManagementPort: -1, DrainIdle: time.Millisecond, Shutdown: patienttest.Shutdown(),
-		HTTP: &holdfast.HTTP{Addr: "127.0.0.1:0", Handler: routes, ShedLoad: o.ShedLoad, MemoryLimit: o.MemoryLimit, CertFile: o.CertFile, KeyFile: o.KeyFile},
+		HTTP: &holdfast.HTTP{Addr: "127.0.0.1:0", Handler: routes, AdmitAll: o.AdmitAll, MemoryLimit: o.MemoryLimit, CertFile: o.CertFile, KeyFile: o.KeyFile},
 	}
 	if o.Patient {
 		cfg.Timing = patienttest.Timing()

@@ -56,6 +56,23 @@ func TestListFollowsPagination(t *testing.T) {
 	}
 }
 
+// The server must drop terminated pods, or they would count toward the limit. That includes the request after an expired page.
+func TestListOmitsTerminatedPods(t *testing.T) {
+	c := inPod(t, func(w http.ResponseWriter, r *http.Request) {
+		switch q := r.URL.Query(); {
+		case q.Get("fieldSelector") != "status.phase!=Failed,status.phase!=Succeeded":
+			_, _ = w.Write([]byte(`{"items": [` + strings.Repeat(`{"status": {"phase": "Failed"}},`, 1200) + `{}]}`))
+		case q.Has("limit"):
+			recorded(t, w, http.StatusGone, "expired")
+		default:
+			recorded(t, w, http.StatusOK, "all")
+		}
+	})
+	if pods, more, err := c.Pods(t.Context(), "bank", "app.kubernetes.io/name=bank", 1000); err != nil || more || len(pods) != 3 {
+		t.Errorf("got %d pods, more %v, %v; want the 3 running ones", len(pods), more, err)
+	}
+}
+
 func TestExpiredListIsReadAgain(t *testing.T) {
 	var asked int
 	c := inPod(t, func(w http.ResponseWriter, r *http.Request) {

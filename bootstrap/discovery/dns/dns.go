@@ -14,9 +14,10 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/bootstrap/discovery"
+	"github.com/holdfast-go/holdfast/bootstrap/internal/lookup"
 )
 
-// Resolver is the subset of [net.Resolver] that the discovery uses.
+// Resolver is the subset of [net.Resolver] that the discovery uses. It must be safe for concurrent use.
 type Resolver interface {
 	LookupNetIP(ctx context.Context, network, host string) ([]netip.Addr, error)
 	LookupSRV(ctx context.Context, service, proto, name string) (cname string, addrs []*net.SRV, err error)
@@ -46,8 +47,6 @@ const (
 	// capped is the maximum number of addresses in a DNS response from Route 53 or
 	// Cloud Map.
 	capped = 8
-	// maxHosts is the maximum number of SRV records.
-	maxHosts = 128
 	// listedWithin is how long Kubernetes may take to list the pods of a new Service.
 	listedWithin = 10 * time.Second
 )
@@ -60,7 +59,9 @@ type Discovery struct {
 	cfg    Config
 	poll   discovery.Poll
 	warned bool
-	empty  time.Time // since when the name has had no address, on Kubernetes
+	// unresolved describes the SRV targets whose lookup has failed in the cached result.
+	unresolved string
+	empty      time.Time // since when the name has had no address, on Kubernetes
 }
 
 // New validates cfg and returns a Discovery. It does not send any queries.
@@ -101,6 +102,9 @@ func (d *Discovery) Discover(ctx context.Context) ([]discovery.Target, error) {
 	if err != nil {
 		return nil, fmt.Errorf("discovery/dns: %q: %w", d.cfg.Query, err)
 	}
+	if d.unresolved != "" {
+		lookup.ReportGaps(ctx, lookup.Gaps{Missing: d.unresolved})
+	}
 	if len(targets) == capped && !d.warned {
 		d.warned = true
 		d.cfg.Logger.WarnContext(ctx, "name has eight answers, which is Route 53's limit: other nodes may be discovered late or not at all",
@@ -133,29 +137,7 @@ func (d *Discovery) query(ctx context.Context) ([]discovery.Target, error) {
 		return targets, err
 	}
 
-	_, records, err := d.cfg.Resolver.LookupSRV(ctx, "", "", d.cfg.Query)
-	if err != nil && !isNotFound(err) {
-		return nil, err
-	}
-	if len(records) > maxHosts {
-		return nil, fmt.Errorf("%d SRV records, at most %d are followed", len(records), maxHosts)
-	}
-
-	var targets []discovery.Target
-	for _, r := range records {
-		host := strings.TrimSuffix(r.Target, ".")
-		ips, err := d.lookupAddresses(ctx, host)
-		if err != nil {
-			return nil, fmt.Errorf("target %q: %w", host, err)
-		}
-		for _, ip := range ips {
-			t := discovery.Target{Host: host, IP: ip, Port: int(r.Port)}
-			if !slices.Contains(targets, t) {
-				targets = append(targets, t)
-			}
-		}
-	}
-	return targets, nil
+	return d.querySRV(ctx)
 }
 
 // lookupAddresses returns the addresses of a name, none if it does not exist.

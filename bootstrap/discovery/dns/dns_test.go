@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/netip"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -23,11 +24,11 @@ type zone struct {
 	hosts map[string][]netip.Addr
 	srv   []*net.SRV
 	err   error
-	asked int
+	asked atomic.Int32
 }
 
 func (z *zone) LookupNetIP(ctx context.Context, network, host string) ([]netip.Addr, error) {
-	z.asked++
+	z.asked.Add(1)
 	if network != "ip" {
 		return nil, fmt.Errorf("got network %q, want ip", network)
 	}
@@ -41,7 +42,7 @@ func (z *zone) LookupNetIP(ctx context.Context, network, host string) ([]netip.A
 }
 
 func (z *zone) LookupSRV(ctx context.Context, _, _, name string) (string, []*net.SRV, error) {
-	z.asked++
+	z.asked.Add(1)
 	if err := cmpErr(ctx, z.err); err != nil {
 		return "", nil, err
 	}
@@ -107,8 +108,8 @@ func TestOneLookupPerPollingInterval(t *testing.T) {
 			}
 			time.Sleep(time.Second)
 		}
-		if z.asked != 3 {
-			t.Errorf("11 s: got %d look-ups, want 3, one every 5 s", z.asked)
+		if z.asked.Load() != 3 {
+			t.Errorf("11 s: got %d look-ups, want 3, one every 5 s", z.asked.Load())
 		}
 	})
 }

@@ -7,7 +7,9 @@
 // discovery reads A and AAAA records, or SRV records, which also include the port.
 //
 // A name that does not exist yields no candidates and no error. A failed query
-// returns an error.
+// returns an error. If only some targets of the SRV records cannot be resolved, the
+// discovery returns the others and logs a warning. A node without a store can then
+// join a cluster, but does not form one.
 //
 // # Limits
 //

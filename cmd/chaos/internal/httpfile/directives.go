@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 )
 
 // spaces is the content of a character class with all Unicode spaces, including those without a width. Text that is
@@ -125,6 +126,8 @@ func (p *parser) applyDirective(l line) error {
 	}
 
 	switch {
+	case name == "@adds" && !utf8.ValidString(value):
+		return errEncoding
 	case name == "@name":
 		t.name = nameStart.ReplaceAllString(value, "")
 		return nil
@@ -132,6 +135,9 @@ func (p *parser) applyDirective(l line) error {
 		whole, err := joinExpectation(value, p.lines[l.number:])
 		if err != nil {
 			return err
+		}
+		if !utf8.ValidString(whole) {
+			return errEncoding
 		}
 		t.expect = append(t.expect, line{l.number, whole})
 	case name == "@status":

@@ -31,6 +31,7 @@ func buildLast(f *File, body string) (text string, err error) {
 }
 
 var accepted = [][2]string{
+	{"### Zo\xeb\n# K\xf6ln\nGET /a", "GET /a"},
 	{"\ufeff# one\r\n// two\r\nPOST http://x:1/a HTTP/1.1\r\n# three\r\nA: b\r\n\r\n1\r\n2", "POST /a map[A:[b]] 1\n2"},
 	{"\xff\xfe/\x00a\x00", "GET /a"},
 	{"### title\nhttps://x\n###\n", "GET /"},
@@ -54,6 +55,10 @@ var accepted = [][2]string{
 
 var rejected = [][2]string{
 	{"# nothing", "no requests"},
+	{"GET /Zo\xeb", "line 1: the text is not valid UTF-8"},
+	{"POST /\n\n{\"name\": \"Zo\xeb\"}", "line 3: the text is not valid UTF-8"},
+	{"@name=Zo\xeb\nGET /", "line 1: the text is not valid UTF-8"},
+	{"# @expect {\n# \"name\": \"Zo\xeb\"}\nGET /", "line 1: the text is not valid UTF-8"},
 	{"GET /\r\n\r\n> {% client.log(1) %}", "line 3: scripts"},
 	{"< {%\n%}\nGET /", "line 1: scripts"},
 	{"POST /\n\n< ./body.json", "line 3: scripts"},

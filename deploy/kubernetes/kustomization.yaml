@@ -1,5 +1,6 @@
 # The demo bank on three pods, with their PostgreSQL:
 #
+#   kubectl apply -f deploy/kubernetes/namespace.yaml
 #   kubectl apply -k deploy/kubernetes
 #
 # docs/how-to/deploy-on-kubernetes.md lists what to change for production.
@@ -7,7 +8,6 @@ apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: bank
 resources:
-  - namespace.yaml
   - access.yaml
   - bank.yaml
   - postgres.yaml

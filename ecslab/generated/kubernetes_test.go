@@ -54,6 +54,7 @@ func TestGeneratedFilesOnKubernetes(t *testing.T) {
 		return pods
 	}
 
+	kubectl("apply", "-f", filepath.Join(p.dir, "deploy/kubernetes/namespace.yaml"))
 	kubectl("apply", "-k", filepath.Join(p.dir, "deploy/kubernetes"))
 	kubectl("create", "serviceaccount", "default") // its controller does not run here
 	before := rolledOut("")

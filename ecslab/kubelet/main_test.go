@@ -82,6 +82,7 @@ func setUp(t *testing.T) *cluster {
 
 	go func() { _ = k.Run(ctx) }() // the program's end ends it
 	c := &cluster{k, plane}
+	t.Log(c.kubectl(t, "apply", "-f", "../../deploy/kubernetes/namespace.yaml"))
 	t.Log(c.kubectl(t, "apply", "-k", "../../deploy/kubernetes"))
 	c.kubectl(t, "-n", "bank", "create", "serviceaccount", "default") // as a controller does that does not run here
 	shared = c

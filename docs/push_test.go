@@ -11,7 +11,6 @@ import (
 	"sync"
 	"testing"
 
-	_ "go.opentelemetry.io/otel/exporters/otlp/otlpmetric/otlpmetrichttp" // the page's program imports it
 	collector "go.opentelemetry.io/proto/otlp/collector/metrics/v1"
 	"google.golang.org/protobuf/proto" //nolint:depguard // for the messages of OpenTelemetry, not for those of the nodes
 

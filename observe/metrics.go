@@ -13,14 +13,13 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"github.com/prometheus/otlptranslator"
-	"go.opentelemetry.io/otel/attribute"
 	exporter "go.opentelemetry.io/otel/exporters/prometheus"
 	"go.opentelemetry.io/otel/metric"
 	"go.opentelemetry.io/otel/metric/noop"
 	sdk "go.opentelemetry.io/otel/sdk/metric"
-	"go.opentelemetry.io/otel/sdk/resource"
 
 	"github.com/holdfast-go/holdfast/cluster/member"
+	"github.com/holdfast-go/holdfast/internal/platform/otelenv"
 )
 
 // scope is the name of Holdfast as an instrumentation library.
@@ -29,12 +28,14 @@ const scope = "github.com/holdfast-go/holdfast"
 // MetricsConfig configures [Metrics].
 type MetricsConfig struct {
 	// Cluster and Node identify the node. They are attributes of the metric target_info.
+	// OTEL_SERVICE_NAME and OTEL_RESOURCE_ATTRIBUTES take precedence.
 	Cluster string
 	Node    member.NodeID
 	// Zone and AppVersion describe the node. Optional.
 	Zone, AppVersion string
 	// Reader receives every metric in /metrics, for example to push them with OTLP.
-	// [Metrics.Shutdown] shuts it down. Optional.
+	// [Metrics.Shutdown] shuts it down. With OTEL_SDK_DISABLED=true or
+	// OTEL_METRICS_EXPORTER=none, it is shut down immediately. Optional.
 	Reader Reader
 	// Registerer is an optional Prometheus registry to which the node's metrics are
 	// added. The registry gets everything that /metrics serves, except the Go runtime and
@@ -116,6 +117,11 @@ func NewMetrics(c MetricsConfig) (*Metrics, error) {
 		return nil, fmt.Errorf("observe: %w", err)
 	}
 
+	if c.Reader != nil && otelenv.Metrics.IsDisabled() {
+		_ = c.Reader.Shutdown(context.Background()) // it has nothing to export, and would otherwise keep trying to collect
+		c.Reader = nil
+	}
+
 	// A Reader gets only instruments, so with one, an instrument replaces the producer of the histogram of asks.
 	scrape := []exporter.Option{
 		exporter.WithRegisterer(m.registry), exporter.WithoutScopeInfo(), exporter.WithTranslationStrategy(otlptranslator.UnderscoreEscapingWithSuffixes),
@@ -130,17 +136,8 @@ func NewMetrics(c MetricsConfig) (*Metrics, error) {
 		return nil, fmt.Errorf("observe: prometheus exporter: %w", err)
 	}
 
-	attrs := []attribute.KeyValue{
-		attribute.String("service.name", c.Cluster), attribute.String("service.instance.id", string(c.Node)),
-	}
-	if c.Zone != "" {
-		attrs = append(attrs, attribute.String("cloud.availability_zone", c.Zone))
-	}
-	if c.AppVersion != "" {
-		attrs = append(attrs, attribute.String("service.version", c.AppVersion))
-	}
-
-	opts := []sdk.Option{sdk.WithReader(exp), sdk.WithResource(resource.NewSchemaless(attrs...))}
+	node := otelenv.Node{Service: c.Cluster, ID: string(c.Node), Zone: c.Zone, Version: c.AppVersion}
+	opts := []sdk.Option{sdk.WithReader(exp), sdk.WithResource(node.Resource())}
 	if c.Reader != nil {
 		opts = append(opts, sdk.WithReader(c.Reader), sdk.WithView(asksView()))
 	}

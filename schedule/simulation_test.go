@@ -336,6 +336,8 @@ func (s *simulation) copy() {
 		target := &loggedStore{Store: memory.New()}
 		_, err = archive.Copy(s.t.Context(), s.store, target, archive.Options{})
 		s.check(err)
+		_, err = archive.Resume(s.t.Context(), target)
+		s.check(err)
 		s.store, s.generation = target, s.generation+2
 		if s.random.IntN(2) == 0 {
 			s.write()

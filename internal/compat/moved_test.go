@@ -210,6 +210,7 @@ func restoredRenamedAndMoved(t *testing.T, url string, backup func() string) {
 
 	file := "sqlite://" + filepath.Join(dir, "moved.db")
 	operate(t, "journal", "copy", restored, file)
+	operate(t, "journal", "resume", file)
 	if m.view, err = sqlite.OpenView(t.Context(), filepath.Join(dir, "anew.db")); err != nil {
 		t.Fatal(err)
 	}

@@ -18,6 +18,9 @@ import (
 // Copy copies one store into another, which must be empty or hold an unfinished copy of the
 // same source. In the second case, Copy resumes. It never changes the source; see [Move].
 //
+// Both stores then have the same unfinished work, so Copy marks the target as [Hold] does.
+// Call [Resume] to let its workflows, reminders, reactions and schedules run.
+//
 // Copy reads back everything that it writes, and returns a [*DifferentError] if that differs
 // from the source. It also returns the errors of [Export] and [Import]. Because Copy creates
 // no archive, only the Counts of the result are set.
@@ -28,6 +31,7 @@ func Copy(ctx context.Context, from, to Store, o Options) (Footer, error) {
 	ctx = bulk.Patient(ctx)
 	c, err := newCopier(ctx, from, to, o, false)
 	if err == nil {
+		c.holds = true
 		err = c.closeTarget(ctx, false)
 	}
 	if err == nil {
@@ -77,6 +81,8 @@ type copier struct {
 	omit     func(journal.Stream) bool
 	// live is set if a later pass will follow. running is also set if Options.Force has ignored voters.
 	live, running bool
+	// holds is set if the source stays usable, so that the work of the target must be held.
+	holds bool
 
 	row   journal.Claim // the target's import row
 	state copyState
@@ -236,6 +242,11 @@ func (c *copier) finish(ctx context.Context) error {
 	}
 	if err := c.to.storeRows(ctx, append(ownerRows(c.types), carried...)); err != nil {
 		return err
+	}
+	if c.holds { // before a cluster can form
+		if err := markHeld(ctx, c.to.s); err != nil {
+			return err
+		}
 	}
 	if err := c.saveState(ctx); err != nil { // confirms that this copy still owns the target
 		return err

@@ -1,6 +1,7 @@
 package archive_test
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -279,7 +280,10 @@ func TestMoveMarksSource(t *testing.T) {
 	if _, err := archive.Copy(ctx, s, staging, archive.Options{}); err != nil {
 		t.Fatal(err)
 	}
-	want("a copy of the source", staging, true)
+	if held, err := archive.Resume(ctx, staging); !held || err != nil {
+		t.Fatalf("Resume: got %v, %v", held, err)
+	}
+	want("a resumed copy", staging, true)
 	if moved, err := archive.Unmove(ctx, s); !moved || err != nil {
 		t.Fatalf("Unmove: got %v, %v", moved, err)
 	}
@@ -336,6 +340,40 @@ func TestCopyKeepsRecordOfLoss(t *testing.T) {
 			t.Errorf("%s: got %+v, %v, want %+v", name, got, err, want)
 		}
 	}
+}
+
+// The record that a service has tenants survives each way to transfer a journal. A copy stays held when it is renamed.
+func TestTransferKeepsTenantsAndHold(t *testing.T) {
+	check := func(_ any, err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	ctx, s := t.Context(), newSource(t, memory.New(), 1)
+	check(nil, mark.Tenants{Store: s, Cluster: "shop"}.Create(ctx))
+
+	copied, imported, moved := memory.New(), memory.New(), memory.New()
+	var export bytes.Buffer
+	check(archive.Export(ctx, s, &export, archive.Options{}))
+	check(archive.Import(ctx, &export, imported, archive.Options{}))
+	check(archive.Copy(ctx, s, copied, archive.Options{}))
+	check(archive.RenameCluster(ctx, copied, "shop", "staging", archive.Options{}))
+	s.move(moved, false)
+	for name, record := range map[string]mark.Tenants{
+		"renamed copy": {Store: copied, Cluster: "staging"}, "import": {Store: imported, Cluster: "shop"}, "move": {Store: moved, Cluster: "shop"},
+	} {
+		if found, err := record.Exists(ctx); !found || err != nil {
+			t.Errorf("%s: got %v, %v, want the record of tenants", name, found, err)
+		}
+	}
+
+	owner, err := journal.ReadOwnership(ctx, copied, "order")
+	if held := mark.CheckUsable(ctx, copied); !errors.Is(held, mark.ErrHeld) || err != nil || owner.Cluster != "staging"+mark.OwnerSuffix {
+		t.Errorf("got %v, and the owner %q, %v, want a held copy", held, owner.Cluster, err)
+	}
+	check(archive.Resume(ctx, copied))
+	check(nil, mark.CheckUsable(ctx, copied))
 }
 
 // retaining is a store that keeps each batch, along with a copy of it.

@@ -2,12 +2,14 @@ package archive
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"time"
 
 	"github.com/holdfast-go/holdfast/internal/record/bulk"
 	"github.com/holdfast-go/holdfast/internal/record/carry"
+	"github.com/holdfast-go/holdfast/internal/record/mark"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
@@ -67,8 +69,9 @@ func Import(ctx context.Context, r io.Reader, s Store, o Options) (Footer, error
 
 // checkEmpty returns an error if the store has a stream.
 func checkEmpty(ctx context.Context, s Store) error {
-	if err := checkUsable(ctx, s); err != nil {
-		return err
+	unusable := checkUsable(ctx, s)
+	if unusable != nil && !errors.Is(unusable, mark.ErrHeld) { // the streams of a finished copy are the better reason
+		return unusable
 	}
 	for st, err := range listStreams(ctx, s) {
 		if err != nil {
@@ -76,7 +79,7 @@ func checkEmpty(ctx context.Context, s Store) error {
 		}
 		return fmt.Errorf("%w: it has stream %s/%s: an archive is imported whole, into a store without streams", ErrNotEmpty, st.Type, st.ID)
 	}
-	return nil
+	return unusable
 }
 
 // importer converts batches to appends.

@@ -2,21 +2,26 @@ package archive
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/holdfast-go/holdfast/internal/record/mark"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
 // RenameCluster transfers all entity types of a cluster to a new cluster name, and returns
 // the names of those types. from is the old name and to is the new one. Once the new
 // cluster has formed, the store rejects writes from nodes that use the old name. If
-// RenameCluster is interrupted, it is safe to call it again.
+// RenameCluster is interrupted, it is safe to call it again. A held store stays held.
 //
 // The error is [ErrNoCluster], [ErrAlive], [ErrUnfinished], [ErrMoved], or an error from the store.
 func RenameCluster(ctx context.Context, s Store, from, to string, o Options) (types []string, err error) {
-	if err := checkUsable(ctx, s); err != nil {
+	owner := to
+	if err := checkUsable(ctx, s); errors.Is(err, mark.ErrHeld) {
+		owner += mark.OwnerSuffix
+	} else if err != nil {
 		return nil, err
 	}
 	clusters, owned, err := readRows(ctx, s)
@@ -45,12 +50,20 @@ func RenameCluster(ctx context.Context, s Store, from, to string, o Options) (ty
 		return nil, err
 	}
 
+	hasTenants, err := mark.Tenants{Store: s, Cluster: from}.Exists(ctx)
+	if hasTenants {
+		err = mark.Tenants{Store: s, Cluster: to}.Create(ctx)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("archive: record of tenants: %w", err)
+	}
+
 	for _, typ := range owned {
 		if typ.Cluster != from {
 			continue
 		}
 		types = append(types, typ.name)
-		typ.Cluster = to
+		typ.Cluster = owner
 		written, err := typ.Write(ctx, s, typ.name)
 		if err == nil && !written {
 			err = fmt.Errorf("%w: another program changed whose entity type %q is", ErrAlive, typ.name)

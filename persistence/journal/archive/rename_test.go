@@ -89,6 +89,9 @@ func TestCopyKeepsOwningCluster(t *testing.T) {
 	if _, err := archive.Copy(t.Context(), from, to, archive.Options{}); err != nil {
 		t.Fatal(err)
 	}
+	if _, err := archive.Resume(t.Context(), to); err != nil {
+		t.Fatal(err)
+	}
 	if err := journal.Own(t.Context(), to, "staging", types); err == nil {
 		t.Error("staging may use production's copy without a word")
 	}

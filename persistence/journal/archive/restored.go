@@ -133,6 +133,11 @@ func Hold(ctx context.Context, s Store) error {
 	if err := checkRestorable(ctx, s); err != nil {
 		return err
 	}
+	return markHeld(ctx, s)
+}
+
+// markHeld writes the marks of a hold.
+func markHeld(ctx context.Context, s Store) error {
 	_, types, err := readRows(ctx, s)
 	if err != nil {
 		return err

@@ -64,10 +64,10 @@ func (t *target) setVoters(ctx context.Context, names, voters []string) error {
 	return nil
 }
 
-// storeRows stores those rows that hold the owner or the fields of an entity type, or belong to mark.Carried.
+// storeRows stores those rows that hold the owner of an entity type, or that carriedRows returns.
 func (t *target) storeRows(ctx context.Context, rows []Cluster) error {
 	for _, row := range rows {
-		if slices.Contains(mark.Carried(), row.Name) || shapes.IsRow(row.Name) {
+		if slices.Contains(mark.Carried(), row.Name) || shapes.IsRow(row.Name) || strings.HasPrefix(row.Name, mark.TenantsPrefix) {
 			if err := updateRow(ctx, t.s, row.Name, func(journal.Claim) journal.Claim { return journal.Claim{Owner: row.Owner} }); err != nil {
 				return err
 			}

@@ -75,6 +75,9 @@ func checkFile(text string) error {
 	case strings.Contains(path, "\x00"):
 		return fmt.Errorf("%w: the name of a file cannot have %%00", ErrURL)
 	case found && !exists(path):
+		if strings.Contains(parameters, "=") {
+			parameters = publicQuery(parameters)
+		}
 		return fmt.Errorf("%w: sqlite:// takes only the parameter retention: leave out ?%s, or write %%3F if the name of the file has a question mark", ErrURL, parameters)
 	}
 	return nil

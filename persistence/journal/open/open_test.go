@@ -62,6 +62,10 @@ func TestNameMasksPassword(t *testing.T) {
 		"postgres://u:1#secret@h/d":                 "postgres:…",
 		"postgres://u:1/secret@h/d":                 "postgres:…",
 		"postgres://u:1@secret@h/d":                 "postgres:…",
+		"postgres://h/d?passwd=secret&Token=secret": "postgres://h/d?Token=xxxxx&passwd=xxxxx",
+		"postgres://h/d?sslmode=require?pwd=secret": "postgres://h/d?sslmode=xxxxx",
+		"dynamodb://t?secretKey=secret":             "dynamodb://t?secretKey=xxxxx",
+		"sqlite://b.db?retention=7d&key=secret":     "sqlite://b.db?key=xxxxx&retention=7d",
 		"dynamodb://t?region=eu-central-1":          "dynamodb://t?region=eu-central-1",
 		"postgres://u:secret@h:not a port/database": "postgres:…",
 	} {

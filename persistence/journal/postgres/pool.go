@@ -44,7 +44,7 @@ func (c Config) openPool(ctx context.Context, n int, setUp func(context.Context,
 	}
 	pc, err := pgxpool.ParseConfig(c.URL)
 	if err != nil {
-		return nil, fmt.Errorf("journal/postgres: URL: %w", err)
+		return nil, fmt.Errorf("journal/postgres: URL: %w", omitURL(err))
 	}
 
 	p := &pool{explain: c.explainLogin}

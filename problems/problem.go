@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/holdfast-go/holdfast/internal/cli"
 )
 
 // Level is the severity of a problem, measured by how many callers it affects.
@@ -119,7 +121,7 @@ func (p Problem) ForStrangers() Problem {
 	for _, text := range []*string{&p.What, &p.Callers, &p.Next, &p.Do, &p.Outcome} {
 		*text = strings.ReplaceAll(*text, p.About, kind+"/"+hidden)
 	}
-	p.Do = strings.ReplaceAll(p.Do, " "+shellQuote(id), " "+hidden)
+	p.Do = strings.NewReplacer(" "+cli.Word(id), " "+hidden, "="+cli.Word(id), "="+hidden).Replace(p.Do)
 	p.About = kind + "/" + hidden
 	return p
 }

@@ -75,6 +75,6 @@ func (r *runCmd) onLab(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	fmt.Println(l.Status().Waits)
+	_, _ = fmt.Fprintln(stdout(), l.Status().Waits)
 	return r.runWithRegistry(ctx, labtarget.New(l), lab.StoreURL(), log)
 }

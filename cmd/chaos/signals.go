@@ -30,7 +30,7 @@ func (i *interrupts) watch() (_ context.Context, stop func()) {
 			case s == syscall.SIGPIPE: // broken connections raise it too
 			case ctx.Err() == nil:
 				cancel(fmt.Errorf("the run was stopped by a signal (%v)", s))
-				fmt.Fprintln(os.Stderr, "chaos: reverting the faults; press Ctrl-C to exit immediately")
+				_, _ = fmt.Fprintln(stderr(), "chaos: reverting the faults; press Ctrl-C to exit immediately")
 			case s == os.Interrupt: // a closing terminal can send SIGHUP twice
 				if f := i.beforeExit.Load(); f != nil {
 					(*f)()

@@ -30,7 +30,7 @@ func (r *runCmd) runWithRegistry(ctx context.Context, target running, store stri
 	if err != nil {
 		return err
 	}
-	fmt.Print(plan)
+	_, _ = fmt.Fprint(stdout(), plan)
 	l, err := new(net.ListenConfig).Listen(ctx, "tcp", "0.0.0.0:"+registryPort)
 	if err != nil {
 		return err

@@ -15,6 +15,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/holdfast-go/holdfast/httpapi"
+	"github.com/holdfast-go/holdfast/internal/cli"
 	"github.com/holdfast-go/holdfast/internal/input/spelling"
 	"github.com/holdfast-go/holdfast/sharding"
 )
@@ -126,9 +127,9 @@ func (c *entityListCmd) print(e *environment, raw []byte, page httpapi.EntityPag
 func listingHint(last httpapi.EntityPage, found int) string {
 	switch {
 	case last.Next != "" && last.Scanned:
-		return fmt.Sprintf("This store has no index of IDs, and only a part of it was scanned. To continue, add --all or --after=%s\n", last.Next)
+		return fmt.Sprintf("This store has no index of IDs, and only a part of it was scanned. To continue, add --all or --after=%s\n", cli.Word(last.Next))
 	case last.Next != "":
-		return fmt.Sprintf("There may be more. To continue, add --all or --after=%s\n", last.Next)
+		return fmt.Sprintf("There may be more. To continue, add --all or --after=%s\n", cli.Word(last.Next))
 	case found == 0:
 		return "No entities found.\n"
 	}

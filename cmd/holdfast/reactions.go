@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/httpapi"
+	"github.com/holdfast-go/holdfast/internal/cli"
 	"github.com/holdfast-go/holdfast/problems"
 )
 
@@ -65,7 +66,8 @@ func reactionListing(reactions []httpapi.ReactionStatus, all, held bool) string 
 		}
 		if r.Defect != "" {
 			state += ", incomplete"
-			fmt.Fprintf(&notes, "\n%s %s. The log of the nodes has the details. When you have dealt with them:\n  holdfast reactions accept --reason TEXT %s\n", r.Name, r.Defect, quoteArgs(r.Name))
+			fmt.Fprintf(&notes, "\n%s %s. The log of the nodes has the details. When you have dealt with them:\n  %s\n",
+				r.Name, r.Defect, cli.Command("holdfast reactions accept --reason TEXT", r.Name))
 		}
 
 		lag := (time.Duration(r.LagMs) * time.Millisecond).Round(100 * time.Millisecond)
@@ -91,22 +93,10 @@ func eventNotes(r *httpapi.ReactionStatus, all bool) string {
 		}
 		fmt.Fprintln(&b, "\n"+strings.TrimSuffix(fmt.Sprintf("%s: %s %s %s: %s", r.Name, event, verb, timeOrDash(e.Since), strings.Join(strings.Fields(e.Cause), " ")), ": "))
 		if e.Seq > 0 {
-			fmt.Fprintf(&b, "  holdfast reactions %s --reason TEXT %s %d\n", command, quoteArgs(r.Name, e.Entity), e.Seq)
+			fmt.Fprintf(&b, "  %s\n", cli.Command("holdfast reactions "+command+" --reason TEXT", r.Name, e.Entity, fmt.Sprint(e.Seq)))
 		}
 	}
 	return b.String()
-}
-
-// quoteArgs quotes arguments for a shell, and keeps them from being read as flags.
-func quoteArgs(args ...string) string {
-	prefix, words := "", make([]string, len(args))
-	for i, arg := range args {
-		words[i] = shellWord(arg)
-		if strings.HasPrefix(arg, "-") {
-			prefix = "-- "
-		}
-	}
-	return prefix + strings.Join(words, " ")
 }
 
 func withFormerName(name, formerly string) string {

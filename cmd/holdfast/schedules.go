@@ -63,8 +63,9 @@ func scheduleListing(schedules []httpapi.ScheduleStatus) string {
 		case "running":
 			fmt.Fprintf(&notes, "\n%s: the run for %s is in progress.\n", s.Name, timeOrDash(run.Due))
 		case "failing":
-			fmt.Fprintf(&notes, "\n%s: the run for %s has failed %s: %s\n  holdfast schedules skip --reason TEXT --due %[2]s %[5]s\n",
-				s.Name, timeOrDash(run.Due), cli.Count(run.Failures, "time"), strings.Join(strings.Fields(run.Cause), " "), quoteArgs(s.Name))
+			fmt.Fprintf(&notes, "\n%s: the run for %s has failed %s: %s\n  %s\n",
+				s.Name, timeOrDash(run.Due), cli.Count(run.Failures, "time"), strings.Join(strings.Fields(run.Cause), " "),
+				cli.Command("holdfast schedules skip --reason TEXT --due "+timeOrDash(run.Due), s.Name))
 		}
 	}
 	return t.String() + notes.String()

@@ -10,13 +10,14 @@ import (
 
 	"github.com/holdfast-go/holdfast/cluster/member"
 	"github.com/holdfast-go/holdfast/httpapi"
+	"github.com/holdfast-go/holdfast/internal/cli"
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/sharding/placement"
 )
 
 func TestControlCharactersInIDs(t *testing.T) {
 	var out bytes.Buffer
-	w := &terminal{w: &out}
+	w := cli.Terminal(&out)
 	for _, part := range []string{"tenant-a/\x1b[2J", "é", "\xc2", "\x9b31m\u202e\r\n\tok\x7f"} { // one character comes in two parts
 		if n, err := w.Write([]byte(part)); n != len(part) || err != nil {
 			t.Fatalf("got %d, %v", n, err)

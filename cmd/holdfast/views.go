@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/httpapi"
+	"github.com/holdfast-go/holdfast/internal/cli"
 )
 
 type viewsCmd struct {
@@ -109,15 +110,16 @@ func viewState(v *httpapi.ProjectionStatus) string {
 
 func viewNotes(v *httpapi.ProjectionStatus) string {
 	var b strings.Builder
-	name := shellWord(viewName(v))
+	rebuild := cli.Command("holdfast views rebuild", viewName(v))
 	if v.Defect != "" && v.Building == nil {
-		fmt.Fprintf(&b, "\n%s may differ from the journal. Build it again, or accept it as it is:\n  holdfast views rebuild %s\n  holdfast views activate %[2]s\n", viewName(v), name)
+		fmt.Fprintf(&b, "\n%s may differ from the journal. Build it again, or accept it as it is:\n  %s\n  %s\n",
+			viewName(v), rebuild, cli.Command("holdfast views activate", viewName(v)))
 	}
 	if v.Defect != "" && v.Building == nil && slices.ContainsFunc(v.Slices, func(s httpapi.ProjectionSlice) bool { return s.StuckSeq > 0 }) {
 		b.WriteString("\nThe events below may be valid, and fail only because of that difference. Rebuild the view before you skip any.\n")
 	}
 	if v.Skipped > 0 && v.Defect == "" && v.Building == nil {
-		fmt.Fprintf(&b, "\n%s lacks the events that were skipped. When its handler can process them, build it again:\n  holdfast views rebuild %s\n", viewName(v), name)
+		fmt.Fprintf(&b, "\n%s lacks the events that were skipped. When its handler can process them, build it again:\n  %s\n", viewName(v), rebuild)
 	}
 
 	for _, s := range v.Slices {
@@ -125,22 +127,10 @@ func viewNotes(v *httpapi.ProjectionStatus) string {
 			fmt.Fprintf(&b, "\n%s\n", strings.Join(strings.Fields(s.Stuck), " "))
 		}
 		if s.StuckSeq > 0 {
-			command := "holdfast views skip"
-			if strings.HasPrefix(s.StuckEntity, "-") { // would be read as a flag
-				command += " --"
-			}
-			fmt.Fprintf(&b, "  %s %s %s %d\n", command, name, shellWord(s.StuckEntity), s.StuckSeq)
+			fmt.Fprintf(&b, "  %s\n", cli.Command("holdfast views skip", viewName(v), s.StuckEntity, fmt.Sprint(s.StuckSeq)))
 		}
 	}
 	return b.String()
-}
-
-// shellWord quotes a text, if necessary, so that a shell reads it as one word.
-func shellWord(text string) string {
-	if text != "" && strings.Trim(text, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-./:@") == "" {
-		return text
-	}
-	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
 }
 
 // viewArg identifies a version of a view.

@@ -131,7 +131,7 @@ func TestInterruptedScanOfWorkflows(t *testing.T) {
 	var out, progress strings.Builder
 	e := &environment{ctx: t.Context(), stdout: &out, stderr: io.Discard, progress: &progress}
 	err := execute(e, []string{"workflows", "list", "--stage", "failed", "--url", node.URL})
-	if err == nil || !strings.Contains(out.String(), "first") || !strings.Contains(out.String(), "--after 'notice/YQ'") {
+	if err == nil || !strings.Contains(out.String(), "first") || !strings.Contains(out.String(), "--after=notice/YQ") {
 		t.Errorf("got %q, %v, want the first page, its position and an error", &out, err)
 	}
 	if want := "Scanned 7 workflows, found 1\r\x1b[K"; !strings.HasSuffix(progress.String(), want) {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/holdfast-go/holdfast/httpapi"
+	"github.com/holdfast-go/holdfast/internal/cli"
 )
 
 type workflowsTerminateCmd struct {
@@ -56,5 +57,5 @@ func (c *workflowsSignalCmd) Run(e *environment) error {
 		return usagef(`the value must be JSON, such as true, '{"amount": 5}' or '"text"': %v`, err)
 	}
 	id := cmp.Or(c.CommandID, "operator-"+strings.ToLower(rand.Text()))
-	return c.apply(e, "/cluster"+c.path(), httpapi.Remedy{Operation: "signal", Signal: c.Signal, Value: value, CommandID: id, Force: c.Force}, "--command-id="+shellWord(id))
+	return c.apply(e, "/cluster"+c.path(), httpapi.Remedy{Operation: "signal", Signal: c.Signal, Value: value, CommandID: id, Force: c.Force}, "--command-id="+cli.Word(id))
 }

@@ -66,7 +66,7 @@ func TestWorkflowsAreSeenAndSteered(t *testing.T) {
 	t.Setenv("HOLDFAST_TOKEN", testToken)
 	for _, tt := range []struct{ command, want string }{
 		{"list", "transfer: 0 running, 3 waiting, 0 retrying, 1 blocked"},
-		{"list --stage blocked", "add --after 'transfer/tenant-a/7'"},
+		{"list --stage blocked", "add --after=transfer/tenant-a/7"},
 		{"list --before risk", "risk0s: 0 running"},
 		{"list --older 24h", "2 nodes did not respond"},
 		{"list --json", `"blocked": 1`},

@@ -1,21 +1,29 @@
-package main
+package cli
 
 import (
 	"fmt"
 	"io"
+	"sync"
 	"unicode/utf8"
 )
 
-// terminal is a writer that escapes control characters, which ids and messages may contain. The escapes
-// are those of JSON.
+// Terminal returns a writer that escapes control characters, which IDs and messages may contain. The escapes are those
+// of JSON. The writer is safe for concurrent use.
+func Terminal(w io.Writer) io.Writer { return &terminal{w: w} }
+
 type terminal struct {
 	w io.Writer
+
+	mu sync.Mutex
 	// rest is the beginning of a character that the next Write completes.
 	rest []byte
 }
 
 // Write implements io.Writer.
 func (t *terminal) Write(p []byte) (int, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+
 	text := append(t.rest, p...)
 	t.rest = nil
 	out := make([]byte, 0, len(text))

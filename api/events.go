@@ -18,7 +18,6 @@ import (
 	"github.com/holdfast-go/holdfast/internal/call/services"
 	"github.com/holdfast-go/holdfast/internal/call/watch"
 	"github.com/holdfast-go/holdfast/internal/encoding/codec"
-	"github.com/holdfast-go/holdfast/internal/encoding/safeurl"
 	"github.com/holdfast-go/holdfast/internal/wait"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal"
@@ -172,8 +171,8 @@ func (e *events[S, E]) frameOf(rec persistence.Recorded[E]) []byte {
 		return nil, nil
 	})
 	if err != nil {
-		e.m.Logger.Error("event cannot be sent to followers", slog.String("entity_type", e.t.Name()), slog.String("entity_id", e.id),
-			slog.String("error", safeurl.Text(err.Error())))
+		e.m.log().Error("event cannot be sent to followers", slog.String("entity_type", e.t.Name()), slog.String("entity_id", e.id),
+			slog.String("error", err.Error()))
 		return e.m.problemFrame(id, err)
 	}
 	if data == nil {

@@ -18,7 +18,6 @@ import (
 
 	"github.com/holdfast-go/holdfast/httpapi"
 	"github.com/holdfast-go/holdfast/internal/call/connections"
-	"github.com/holdfast-go/holdfast/internal/encoding/safeurl"
 	"github.com/holdfast-go/holdfast/internal/wait"
 	"github.com/holdfast-go/holdfast/sharding"
 )
@@ -298,8 +297,8 @@ func (c *socketConn) fail(err error) {
 	case outcome == connections.Failed:
 		code = websocket.StatusInternalError
 		c.recordOutcome(err)
-		c.m.Logger.ErrorContext(c.ctx(), "socket failed", slog.String("route", c.request.Pattern),
-			slog.String("error", safeurl.Text(err.Error())))
+		c.m.log().ErrorContext(c.ctx(), "socket failed", slog.String("route", c.request.Pattern),
+			slog.String("error", err.Error()))
 	}
 	c.close(code, closeReason(p))
 }
@@ -329,7 +328,7 @@ func (c *socketConn) close(code websocket.StatusCode, reason string) {
 	if !c.beginClose(code) {
 		return
 	}
-	c.m.Logger.DebugContext(c.ctx(), "closing socket", slog.String("route", c.request.Pattern), slog.Int("code", int(code)))
+	c.m.log().DebugContext(c.ctx(), "closing socket", slog.String("route", c.request.Pattern), slog.Int("code", int(code)))
 	go func() {
 		defer time.AfterFunc(writeFor, c.forceClose).Stop()
 		_ = c.ws.Close(code, reason) // the client may be gone

@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -225,17 +227,15 @@ func TestTenantHoldsInEveryPlace(t *testing.T) {
 				}
 				want := map[errand]expectation{}
 				for i, p := range places {
-					// Without a request, only the strict mode has a tenant.
-					hasTenant := strict || (p[1] != "reminder" && p[1] != "reaction")
 					for j, tt := range []struct {
 						prefix, use, full string
 						allowed           bool
 					}{
 						{"acme/", "", "acme/", true},
-						{"", "Scope", map[bool]string{true: "acme/"}[hasTenant], true},
-						{"globex/", "", "globex/", !hasTenant},
+						{"", "Scope", "acme/", true},
+						{"globex/", "", "globex/", false},
 						{"globex/", "AnyTenant", "globex/", true},
-						{"shared-", "", "shared-", !strict},
+						{"shared-", "", "shared-", false},
 						{"shared-", "AnyTenant", "shared-", true},
 					} {
 						name := fmt.Sprint(i, "-", j)
@@ -283,4 +283,101 @@ func TestCallToOtherTenantIsForbidden(t *testing.T) {
 			}
 		}
 	}
+}
+
+// After a restart, a reminder and a reaction are confined before the node has seen any request. A service without
+// tenants may have slashes in its IDs.
+func TestBackgroundWorkAfterRestart(t *testing.T) {
+	for caller, confined := range map[api.Caller]bool{{Tenant: "acme"}: true, {User: "ann"}: false} {
+		var released atomic.Bool
+		var outcomes sync.Map
+		call := func(ctx context.Context, r sharding.Router, place string) error {
+			if !released.Load() {
+				return errors.New("not yet")
+			}
+			_, err := read.Ask(ctx, r, "globex/1", struct{}{})
+			outcomes.Store(place, errors.Is(err, sharding.ErrOtherTenant))
+			return nil
+		}
+
+		desks := persistence.NewType("desk", func(_, due bool) bool { return due })
+		open := persistence.Handle(desks, "open", func(bool, struct{}) ([]bool, error) { return []bool{true}, nil }, func(due bool) bool { return due })
+		persistence.Remind(desks, func(due bool) []persistence.Reminder {
+			if !due {
+				return nil
+			}
+			return []persistence.Reminder{{Name: "call", Due: time.Unix(1, 0)}}
+		}, func(ctx context.Context, _ persistence.Result[bool], _ persistence.Reminder) ([]bool, error) {
+			return []bool{false}, call(ctx, sharding.RouterOf(ctx), "reminder")
+		})
+		orders := persistence.NewType("order", func(n, _ int) int { return n })
+		place := persistence.Handle(orders, "place", func(int, struct{}) ([]int, error) { return []int{1}, nil }, func(n int) int { return n })
+		react := projection.React("call", orders, projection.FromNow(), func(ctx context.Context, r sharding.Router, _ projection.Envelope[int]) error {
+			return call(ctx, r, "reaction")
+		})
+
+		for _, tt := range []struct {
+			place    string
+			entities []sharding.Entity
+			route    func(*api.Mux)
+		}{
+			{"reminder", []sharding.Entity{tallies, desks}, func(m *api.Mux) { api.Handle(m, "POST /x/{id}", open) }},
+			{"reaction", []sharding.Entity{tallies, orders, react}, func(m *api.Mux) { api.Handle(m, "POST /x/{id}", place) }},
+		} {
+			holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 1, Entities: tt.entities}, func(c *holdfasttest.Cluster) {
+				released.Store(false)
+				outcomes.Clear()
+				m := quietMux(c.Node(0))
+				m.Caller = func(*http.Request) (api.Caller, error) { return caller, nil }
+				m.ID = func(*http.Request) (string, error) { return "north/1", nil }
+				tt.route(m)
+				if w := record(c.Context(), m, "POST", "/x/1", "{}"); w.Code != http.StatusOK {
+					c.Fatalf("got %d %s", w.Code, w.Body)
+				}
+
+				c.Replace(0, tt.entities...)
+				released.Store(true)
+				time.Sleep(2 * time.Minute)
+				if got, _ := outcomes.Load(tt.place); got != confined {
+					c.Errorf("%s of %+v: got confined = %v, want %v", tt.place, caller, got, confined)
+				}
+			})
+		}
+	}
+}
+
+// An event whose reaction leaves its tenant is reported, and waits for corrected code.
+func TestReactionOutsideTenantWaits(t *testing.T) {
+	orders := persistence.NewType("order", func(n, _ int) int { return n })
+	place := persistence.Handle(orders, "place", func(int, struct{}) ([]int, error) { return []int{1}, nil }, func(n int) int { return n })
+	totals := persistence.NewState[int]("total")
+	count := persistence.Update(totals, "count", func(sum, n int) (int, error) { return sum + n, nil }, func(sum int) int { return sum })
+	release := func(scoped bool) []sharding.Entity {
+		return []sharding.Entity{orders, totals, projection.React("count", orders, projection.FromNow(),
+			func(ctx context.Context, r sharding.Router, e projection.Envelope[int]) error {
+				id := "all"
+				if scoped {
+					id = api.CallerOf(ctx).Scope(id)
+				}
+				_, err := count.Ask(ctx, r, id, e.Event)
+				return err
+			})}
+	}
+
+	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 1, Entities: release(false)}, func(c *holdfasttest.Cluster) {
+		m := quietMux(c.Node(0))
+		m.Caller = byToken
+		api.Handle(m, "POST /orders/{id}", place)
+		record(c.Context(), m, "POST", "/orders/1", "{}", as("ann@acme")...)
+		time.Sleep(3 * time.Minute)
+		if got := fmt.Sprint(c.Node(0).Problems(c.Context())); !strings.Contains(got, "outside the caller's tenant") {
+			c.Errorf("got the problems %s, want one about the reaction", got)
+		}
+
+		c.Replace(0, release(true)...)
+		time.Sleep(2 * time.Minute)
+		if got, err := totals.Load(c.Context(), c.Journal(), "acme/all"); err != nil || got.State != 1 {
+			c.Errorf("got %d, %v, want 1", got.State, err)
+		}
+	})
 }

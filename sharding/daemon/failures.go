@@ -4,6 +4,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/encoding/safeurl"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
@@ -37,7 +38,7 @@ func (f *failures) recordFailure(b *process, err error, ran, backoff time.Durati
 		f.byProcess[b] = s
 	}
 	s.Attempts++
-	s.Cause = err.Error()
+	s.Cause = safeurl.Text(err.Error())
 	s.over = now.Add(backoff + max(b.d.cfg.MaxBackoff, min(2*ran, maxProbation)))
 }
 

@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/holdfast-go/holdfast/internal/encoding/safeurl"
 )
 
 const (
@@ -159,6 +161,7 @@ func (t *Tracker) Failed(op Operation, f Failure) {
 	if t == nil {
 		return
 	}
+	f.Text = safeurl.Text(f.Text)
 	if len(f.Text) > maxText {
 		f.Text = strings.ToValidUTF8(f.Text[:maxText/2]+"…"+f.Text[len(f.Text)-maxText/2:], "")
 	}

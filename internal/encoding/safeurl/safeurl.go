@@ -35,6 +35,10 @@ func Origin(text string) string {
 
 // Text returns the text of an error, in which the URL of each *url.Error is replaced with its [Origin].
 func Text(text string) string {
+	if !strings.Contains(text, ` "`) { // it is called for every string in the log
+		return text
+	}
+
 	text = quotedPort.ReplaceAllLiteralString(text, "invalid port after host")
 	return quotedURL.ReplaceAllStringFunc(text, func(match string) string {
 		operation, rest, _ := strings.Cut(match, ` "`)

@@ -9,5 +9,5 @@
 // A lane's handler must not block, but mailboxes and event subscribers may. Received messages therefore wait in one of
 // two bounded inboxes: one for the event stream, and one for all other receivers.
 //
-// A link cannot check the tenant of a message. With StrictTenants, it neither sends nor receives.
+// A link cannot check the tenant of a message. In a service with tenants, it sends no user messages.
 package link

@@ -28,7 +28,7 @@ var (
 	extensionID = extensions.NextExtensionID() //nolint:gochecknoglobals // constant
 
 	errNoMember = errors.New("no member of the cluster has this address")
-	errTenants  = errors.New("with StrictTenants, only entities can be reached on other nodes: use the PID of an entity")
+	errTenants  = errors.New("in a service with tenants, only entities can be reached on other nodes: use the PID of an entity")
 )
 
 // Link connects the actor system of one node to the others. It is the actor.Process behind their PIDs. Its exported
@@ -38,6 +38,8 @@ type Link struct {
 	ToWire, FromWire func(message any) (any, error)
 
 	system *actor.ActorSystem
+	// regions reports whether the service has turned out to have tenants. It may be nil.
+	regions *sharding.Regions
 	// transport is nil if the link is disabled.
 	transport        remote.Transport
 	messages, events inbox
@@ -57,11 +59,13 @@ func Of(local sharding.Local) *Link {
 	if l, ok := system.Extensions.Get(extensionID).(*Link); ok {
 		return l
 	}
-	if regions, ok := local.Router().(*sharding.Regions); !ok || regions.StrictTenants() {
+	regions, ok := local.Router().(*sharding.Regions)
+	if !ok || regions.HasTenants() {
 		return newLink(system, nil)
 	}
 	cluster, transport := local.Peers()
 	l := newLink(system, transport)
+	l.regions = regions
 	cluster.Observe(l)
 	return l
 }
@@ -131,7 +135,11 @@ func (l *Link) updateMembers(changed []member.Member) {
 
 // SendUserMessage implements actor.Process.
 func (l *Link) SendUserMessage(pid *actor.PID, message any) {
-	if err := l.send(pid, message); err != nil {
+	err := errTenants
+	if l.regions == nil || !l.regions.HasTenants() {
+		err = l.send(pid, message)
+	}
+	if err != nil {
 		l.logUndelivered(pid, err)
 		l.system.DeadLetter.SendUserMessage(pid, message)
 	}

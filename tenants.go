@@ -1,0 +1,30 @@
+package holdfast
+
+import (
+	"errors"
+
+	"github.com/holdfast-go/holdfast/internal/record/mark"
+)
+
+// configChecker is implemented by entity types that need certain settings, such as those of package grain.
+type configChecker interface{ CheckConfig(c Config) error }
+
+// configureTenants connects the record of tenants to the store, and finds the entity types that cannot serve tenants.
+func (n *Node) configureTenants() {
+	tenants := n.services.Tenants
+	if n.cfg.Journal != nil {
+		tenants.Bind(mark.Tenants{Store: n.cfg.Journal, Cluster: n.cfg.Cluster})
+	}
+	if n.cfg.StrictTenants {
+		tenants.Note()
+	}
+
+	// The configuration is valid as it is, so any error is caused by the tenants.
+	withTenants := n.cfg
+	withTenants.StrictTenants = true
+	for _, e := range n.cfg.Entities {
+		if checker, ok := e.(configChecker); ok {
+			tenants.Conflict = errors.Join(tenants.Conflict, checker.CheckConfig(withTenants))
+		}
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strings"
 
+	"github.com/holdfast-go/holdfast/internal/encoding/safeurl"
 	"github.com/holdfast-go/holdfast/sharding"
 	"github.com/holdfast-go/holdfast/workflow/internal/history"
 )
@@ -99,10 +100,10 @@ func permanentOutcome(err error) (out history.Outcome, ok bool) {
 		if called, ok := errors.AsType[*sharding.Error](err); ok {
 			message = strings.Replace(message, called.Error(), refusal.Text, 1)
 		}
-		return history.Outcome{Code: refusal.Code, Text: storableText(message)}, true
+		return history.Outcome{Code: refusal.Code, Text: errorText(message)}, true
 	}
 	if p, ok := errors.AsType[*permanentError](err); ok {
-		return history.Outcome{Code: codeOf(ErrFailed), Text: storableText(p.Error())}, true
+		return history.Outcome{Code: codeOf(ErrFailed), Text: errorText(p.Error())}, true
 	}
 	return history.Outcome{}, false
 }
@@ -117,6 +118,9 @@ func rejectionOutcome(refusal error) history.Outcome {
 	r, _ := sharding.AsRefusal(refusal)
 	return history.Outcome{Code: r.Code, Text: storableText(r.Text)}
 }
+
+// errorText returns the message of an error as it can be stored, without the credentials in its URLs.
+func errorText(message string) string { return storableText(safeurl.Text(message)) }
 
 // storableText returns s as it can be stored: valid and not too long.
 func storableText(s string) string {

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/holdfast-go/holdfast/internal/encoding/safeurl"
 	"github.com/holdfast-go/holdfast/sharding"
 	"github.com/holdfast-go/holdfast/workflow/internal/history"
 )
@@ -93,7 +92,7 @@ func errorAttr(o *history.Outcome, erased bool) slog.Attr {
 	if erased {
 		return slog.String("error", o.Code)
 	}
-	return slog.String("error", safeurl.Text(o.Text))
+	return slog.String("error", o.Text)
 }
 
 // logRetry logs, at a limited rate, why an attempt has failed. age is the time since the step started.
@@ -108,7 +107,7 @@ func (b *hostedType) logRetry(id, step string, age time.Duration, err error) {
 
 	b.log.Warn("attempt of a workflow's step failed", slog.String("entity_type", b.name), slog.String("entity_id", id),
 		slog.String("step", strings.TrimSuffix(step, limitedSuffix)),
-		slog.String("error", storableText(safeurl.Text(err.Error()))))
+		slog.String("error", storableText(err.Error())))
 }
 
 // Failure returns the status of a stored history without its type, ID and steps. ok is false unless the workflow is

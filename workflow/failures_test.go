@@ -279,3 +279,23 @@ func TestOtherTenantIsUnexpectedFailure(t *testing.T) {
 		}
 	}
 }
+
+// The history of a round is deleted by Again, so its failed compensation must be reported at that time.
+func TestFailedCompensationBeforeAgain(t *testing.T) {
+	plans := workflow.New("plan", func(ctx context.Context, w *workflow.Run, month int) (int, error) {
+		if month > 1 {
+			return 0, w.Sleep(ctx, 720*time.Hour)
+		}
+		_, _ = workflow.Step(w.Always(ctx), w, "refund", func(context.Context) (int, error) { return 0, sharding.Reject("card-closed") })
+		return 0, workflow.Again(month + 1)
+	})
+	holdfasttest.Run(t, holdfasttest.Config{Nodes: 1, Runs: 1, Entities: []sharding.Entity{plans}}, func(c *holdfasttest.Cluster) {
+		if err := plans.Start(c.Context(), c, "1", 1); err != nil {
+			c.Fatal(err)
+		}
+		time.Sleep(time.Minute)
+		if got := fmt.Sprint(c.Node(0).Problems(c.Context())); !strings.Contains(got, "compensat") {
+			c.Errorf("got the problems %s, want one about the compensation", got)
+		}
+	})
+}

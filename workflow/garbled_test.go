@@ -4,7 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"log/slog"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -37,60 +37,61 @@ func (e *lowerEmail) UnmarshalText(text []byte) error {
 	return nil
 }
 
-// storeEverywhere runs two workflows that store v in every possible way, and returns the warnings about it.
-func storeEverywhere[T any](t *testing.T, v T) []string {
-	t.Helper()
-	signal := workflow.Signal[T]("value")
-	agents := workflow.New("agent", func(ctx context.Context, w *workflow.Run, _ T) (T, error) {
-		if _, err := signal.Receive(ctx, w, time.Hour); err != nil {
-			return v, err
+// Each way to store a garbled value stops with the name of its field.
+func TestGarbledValuesAreRefused(t *testing.T) {
+	v := sdkSource{"ch", &sdkCharge{500}}
+	signal := workflow.Signal[sdkSource]("value")
+	inputs := workflow.New("input", func(context.Context, *workflow.Run, sdkSource) (int, error) { return 0, nil })
+	agents := workflow.New("agent", func(ctx context.Context, w *workflow.Run, _ struct{}) (sdkSource, error) {
+		if w.ID() == "result" {
+			return v, nil
 		}
-		_, err := workflow.Step(ctx, w, "ask", func(ctx context.Context) (T, error) {
-			_, err := sharding.Record(ctx, "value", func(context.Context) (T, error) { return v, nil })
-			return v, errors.Join(err, workflow.Checkpoint(ctx, v))
-		})
-		return v, err
+		_, err := workflow.Step(ctx, w, "ask", func(ctx context.Context) (_ sdkSource, err error) {
+			switch w.ID() {
+			case "record":
+				_, err = sharding.Record(ctx, "value", func(context.Context) (sdkSource, error) { return v, nil })
+			case "checkpoint":
+				err = workflow.Checkpoint(ctx, v)
+			default:
+				return v, nil
+			}
+			return sdkSource{}, err
+		}, workflow.Attempts(1))
+		return sdkSource{}, err
 	})
 
-	var log failureLog
-	logger := slog.New(slog.NewTextHandler(&log, nil))
-	cfg := holdfasttest.Config{Runs: 1, Nodes: 1, Entities: []sharding.Entity{agents}, Logger: logger}
-	holdfasttest.Run(t, cfg, func(c *holdfasttest.Cluster) {
-		log.mu.Lock()
-		log.lines = nil // discard the lines of an earlier seed
-		log.mu.Unlock()
-
+	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 1, Entities: []sharding.Entity{agents, inputs}}, func(c *holdfasttest.Cluster) {
 		ctx := c.Context()
-		for _, id := range []string{"1", "2"} {
-			err := errors.Join(agents.Start(ctx, c, id, v), signal.Send(ctx, c, agents, id, v))
-			if err == nil {
-				_, err = agents.Wait(ctx, c, id)
-			}
-			if err != nil {
+		got := map[string]string{
+			"input": fmt.Sprint(inputs.Start(ctx, c, "1", v)), "signal": fmt.Sprint(signal.Send(ctx, c, agents, "1", v)),
+		}
+		for _, id := range []string{"result", "step", "record", "checkpoint"} {
+			if err := agents.Start(ctx, c, id, struct{}{}); err != nil {
 				c.Fatal(err)
 			}
+			time.Sleep(5 * time.Second)
+			s, err := agents.Status(ctx, c, id)
+			if err != nil || s.Stage == workflow.Done {
+				c.Errorf("%s: got the stage %v, %v", id, s.Stage, err)
+			}
+			got[id] = s.Why
+		}
+
+		for kind, text := range got {
+			if !strings.Contains(text, "Charge") {
+				c.Errorf("%s: got %q, want an error about the field Charge", kind, text)
+			}
 		}
 	})
-	return log.matching("stored value is changed by its encoding")
 }
 
-// Each kind of value causes one warning, and the workflows still finish.
-func TestGarbledValuesAreLogged(t *testing.T) {
-	// The warning about Record identifies the step "ask".
-	kinds := []string{"input of agent", "signal of agent", "ask", "checkpoint of agent", "step of agent", "result of agent"}
-	got := storeEverywhere(t, sdkSource{"ch", &sdkCharge{500}})
-	if len(got) != len(kinds) {
-		t.Fatalf("got the warnings %q, want one for each of %q", got, kinds)
-	}
-	for i, kind := range kinds {
-		if !strings.Contains(got[i], kind) || !strings.Contains(got[i], "field Charge") {
-			t.Errorf("got %s, want a warning about the field Charge in the %s", got[i], kind)
+func TestNormalizedValuesAreAccepted(t *testing.T) {
+	agents := workflow.New("agent", func(ctx context.Context, w *workflow.Run, in lowerEmail) (lowerEmail, error) {
+		return workflow.Step(ctx, w, "ask", func(context.Context) (lowerEmail, error) { return "Dear " + in, nil })
+	})
+	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 1, Entities: []sharding.Entity{agents}}, func(c *holdfasttest.Cluster) {
+		if got, err := agents.Run(c.Context(), c, "1", "Anna@example.com"); err != nil || got != "dear anna@example.com" {
+			c.Errorf("got %q, %v", got, err)
 		}
-	}
-}
-
-func TestNormalizedValuesAreNotLogged(t *testing.T) {
-	if got := storeEverywhere(t, lowerEmail("Anna@example.com")); len(got) > 0 {
-		t.Errorf("got the warnings %q, want none", got)
-	}
+	})
 }

@@ -24,10 +24,10 @@
 //     becomes []any, and a map becomes map[string]any.
 //   - A type with its own encoding becomes whatever its methods make of it. This
 //     excludes an integer that is encoded as a name and decoded as another integer,
-//     unless it is zero.
+//     unless it is zero. It also excludes an unmarshaling method that changes the value
+//     again in each round trip, or that fills a field from members which are not encoded.
 //
-// [Reply] and [Snapshot] adjust these rules. [Garbled] looks for methods that damage
-// their value, so that callers can warn about them.
+// [Reply] and [Snapshot] adjust these rules.
 //
 // # Cost
 //

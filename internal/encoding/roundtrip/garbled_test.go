@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"net/url"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -106,9 +107,24 @@ type depot struct{ Left, Right *station }
 
 func (depot) IsZero() bool { return true }
 
-type panickingDecoder struct{ N int }
+func encodeError(v any, use roundtrip.Use) error {
+	_, err := roundtrip.Of(reflect.TypeOf(v)).Encode(nil, v, use)
+	return err
+}
 
-func (*panickingDecoder) UnmarshalJSON([]byte) error { panic("unexpected") }
+// A value that an earlier release has garbled can be read, but is not garbled further in the store.
+func TestValueThatWasStoredGarbled(t *testing.T) {
+	var old textOrObject
+	if err := json.Unmarshal([]byte(`{"OfString":"Köln"}`), &old); err != nil {
+		t.Fatal(err)
+	}
+	if err := encodeError(old, roundtrip.Reply); err != nil {
+		t.Errorf("old reply: got %v, want no error", err)
+	}
+	if encodeError(old, roundtrip.Stored) == nil || encodeError(textOrObject{"Köln"}, roundtrip.Reply) == nil {
+		t.Error("a write of the old value or a reply with a new one was accepted")
+	}
+}
 
 func TestGarbledValuesAreFound(t *testing.T) {
 	type call struct{ Arguments textOrObject }
@@ -117,9 +133,9 @@ func TestGarbledValuesAreFound(t *testing.T) {
 		"Calls[].Arguments.OfString": &struct{ Calls []call }{[]call{{textOrObject{"Köln"}}}},
 		"Price":                      struct{ Price centsFromDollars }{5},
 		"Source.Charge":              transaction{&expandable{"ch", "charge", &expandedCharge{"ch", 500}}},
-		"[].Charge":                  map[string]expandable{"decoded": {"ch", "charge", &expandedCharge{ID: "ch"}}},
+		"[].Charge":                  map[string]expandable{"a": {"ch", "charge", &expandedCharge{"ch", 1}}},
 	} {
-		if e, ok := errors.AsType[*roundtrip.Error](roundtrip.Garbled(v)); !ok || e.Field != field {
+		if e, ok := errors.AsType[*roundtrip.Error](encodeError(v, roundtrip.Stored)); !ok || e.Field != field {
 			t.Errorf("got %v, want an error for the field %s", e, field)
 		}
 	}
@@ -127,7 +143,6 @@ func TestGarbledValuesAreFound(t *testing.T) {
 
 func TestHealthyValuesAreNotGarbled(t *testing.T) {
 	for _, v := range []any{
-		nil,
 		(*expandable)(nil),
 		time.Now(),
 		json.RawMessage(`{"a": 1}`),
@@ -135,10 +150,10 @@ func TestHealthyValuesAreNotGarbled(t *testing.T) {
 		struct{ Calls []textOrObject }{},
 		normalizedLink{URL: "HTTPS://Shop.test/a /", Parsed: &url.URL{Host: "stale"}, Last: &expandedCharge{"ch", 1}},
 		stamped{"a", &stamp{}},
-		panickingDecoder{},
+		expandable{"ch", "charge", &expandedCharge{ID: "ch"}}, // as it is read from the store
 	} {
-		if err := roundtrip.Garbled(v); err != nil {
-			t.Errorf("got %v, want no error", err)
+		if err := encodeError(v, roundtrip.Stored); err != nil {
+			t.Errorf("%T: got %v, want no error", v, err)
 		}
 	}
 }
@@ -149,7 +164,7 @@ func TestCyclesAreNotFollowed(t *testing.T) {
 	ring.Next = stationCount{ring, ring}
 	omitted.Depot = depot{omitted, omitted}
 	for _, v := range []*station{ring, omitted} {
-		if err := roundtrip.Garbled(v); err != nil {
+		if err := encodeError(v, roundtrip.Stored); err != nil {
 			t.Errorf("got %v, want no error", err)
 		}
 	}

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"fmt"
@@ -224,6 +225,10 @@ func (c *socketConn) expectReply() {
 
 // write sends a message, and drops the connection if the client stops accepting it.
 func (c *socketConn) write(kind websocket.MessageType, data []byte) {
+	if kind == websocket.MessageText && !utf8.Valid(data) { // RFC 6455 would make the client close the connection
+		data = bytes.ToValidUTF8(data, []byte(string(utf8.RuneError)))
+	}
+
 	c.writing <- struct{}{}
 	defer func() { <-c.writing }()
 	if c.ctx().Err() == nil && c.ws.Write(context.Background(), kind, data) != nil { // the link limits the time

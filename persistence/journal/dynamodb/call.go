@@ -121,6 +121,7 @@ func callWithTimeout[I, O any](ctx context.Context, s *Store, action string, in 
 			slow = journal.ErrSlow
 		case unreached:
 			s.refreshClient(ctx)
+		case skewed:
 		}
 
 		if !wait.Sleep(patience, retry.Next()) {

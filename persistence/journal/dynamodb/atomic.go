@@ -43,6 +43,9 @@ func (s *Store) AppendAtomic(ctx context.Context, batch []journal.Append) error 
 		if err := parts[i].checkSize(s.cfg.content); err != nil {
 			return err
 		}
+		if err := s.markUntailed(ctx, &batch[i]); err != nil {
+			return err
+		}
 	}
 
 	for range maxRounds {

@@ -25,6 +25,7 @@ const (
 func (s *Store) Bulk() bulk.Access {
 	return bulk.Access{
 		Store: s, Summarize: s.summarize, Remove: s.removeStreams, Capacity: s.capacity, NoTail: s.cfg.NoTail,
+		Untailed: s.readUntailed, AcknowledgeUntailed: s.acknowledgeUntailed,
 		Scan: func(ctx context.Context, after journal.Cursor) (bulk.Scanned, error) { return s.scan(ctx, after, nil) },
 	}
 }

@@ -84,6 +84,9 @@
 // DynamoDB limits a partition key to 10 GB in a table with a local index. A slice's order
 // therefore moves to a new key before it reaches that size.
 //
+// A store with Config.NoTail leaves its events out of the index. It marks each entity type before
+// it writes the first such event, so that projections can report that they are incomplete.
+//
 // # Views
 //
 // A view can store its items in the journal's table, which avoids creating a second table and
@@ -100,6 +103,9 @@
 // A request that gets no response, or an internal server error, may have run. The store
 // retries it too, which is safe because every write is conditional. If the result remains
 // unknown, the call fails with journal.ErrUnknown.
+//
+// If DynamoDB rejects a request because the node's clock is wrong, the store retries it with a
+// corrected signature.
 //
 // A missing table, a missing permission or invalid credentials cause an immediate
 // journal.ErrUnavailable. It wraps journal.ErrRefused and either [ErrNoTable] or [ErrDenied],
@@ -167,9 +173,9 @@ package dynamodb
 // Tests for the statements in the package comment:
 //
 //   - Fencing: TestOverwriteInFlightIsFenced
-//   - Tails: TestOrderingContinuesUnderAnotherKey
+//   - Tails: TestOrderingContinuesUnderAnotherKey, TestViewAfterNoTail
 //   - Views: TestJournalIgnoresViewData
-//   - Failures: TestKeysAndEndpointAreReadAgain
+//   - Failures: TestKeysAndEndpointAreReadAgain, TestWrongClockIsCorrected
 //   - Command records: TestExpiryIgnoresClocksOfNodes, TestExpiredLargeRepliesAreRemoved
 //   - Guarantee 1: TestStoreConformsUnderServiceFaults, TestStoreMatchesModel
 //   - Guarantee 2: TestLostResponseIsRecognized

@@ -36,7 +36,9 @@ type Store struct {
 	// parts has the last known part of each slice's order.
 	parts     sync.Map // of journal.Slice to uint64
 	frontiers sync.Map // of journal.Slice to *frontier
-	clock     clock
+	// untailed has the entity types that this store has marked; see markUntailed.
+	untailed sync.Map // of string
+	clock    clock
 	// throttled counts throttling responses.
 	throttled atomic.Uint64
 

@@ -16,7 +16,9 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/projection/dynamoview"
 )
 
-func TestItemsOnTheServiceHaveEachEffectOnce(t *testing.T) {
+// createTable returns a view in a new table, and a function that reads an attribute of an item.
+func createTable(t *testing.T) (dynamoview.Items, func(id, attribute string) string) {
+	t.Helper()
 	endpoint := os.Getenv("HOLDFAST_DYNAMODB_ENDPOINT")
 	if endpoint == "" {
 		t.Fatal("HOLDFAST_DYNAMODB_ENDPOINT is not set: '.ci/run stores' starts emulators")
@@ -45,7 +47,11 @@ func TestItemsOnTheServiceHaveEachEffectOnce(t *testing.T) {
 		}
 		return text(out.Item[attribute])
 	}
-	v := dynamoview.Items{Client: client, Table: *name, Key: "id"}
+	return dynamoview.Items{Client: client, Table: *name, Key: "id"}, read
+}
+
+func TestItemsOnTheServiceHaveEachEffectOnce(t *testing.T) {
+	v, read := createTable(t)
 	for seq, value := range []string{"first", "second"} {
 		for range 2 {
 			if err := v.Put(t.Context(), uint64(seq+1), item("alice", value)); err != nil {
@@ -75,7 +81,7 @@ func TestItemsOnTheServiceHaveEachEffectOnce(t *testing.T) {
 		t.Errorf("got the notes %q and %q, want the latest, and none on an item that is not there", got, made)
 	}
 	add := types.TransactWriteItem{Update: &types.Update{
-		TableName: name, Key: map[string]types.AttributeValue{"id": &types.AttributeValueMemberS{Value: "sum"}},
+		TableName: &v.Table, Key: map[string]types.AttributeValue{"id": &types.AttributeValueMemberS{Value: "sum"}},
 		UpdateExpression: aws.String("ADD amount :n"), ExpressionAttributeValues: map[string]types.AttributeValue{":n": &types.AttributeValueMemberN{Value: "5"}},
 	}}
 	for _, event := range []struct {

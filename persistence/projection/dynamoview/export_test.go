@@ -1,0 +1,3 @@
+package dynamoview
+
+var RecordKey = recordKey

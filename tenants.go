@@ -6,7 +6,7 @@ import (
 	"github.com/holdfast-go/holdfast/internal/record/mark"
 )
 
-// configChecker is implemented by entity types that need certain settings, such as those of package grain.
+// configChecker is implemented by entity types that need certain settings, such as grains.
 type configChecker interface{ CheckConfig(c Config) error }
 
 // configureTenants connects the record of tenants to the store, and finds the entity types that cannot serve tenants.

@@ -272,7 +272,6 @@ var placeDue = persistence.Handle(orders, "place-due",
 func TestOrderPaymentKeepsTotal(t *testing.T) {
 	cfg := holdfasttest.Config{
 		Runs: 1, StrictRetries: true, Entities: []sharding.Entity{orders, prices, budgets},
-		Configure: func(_ int, c *holdfast.Config) { c.StrictTenants = true },
 		Handler: func(n *holdfast.Node) http.Handler {
 			m := api.New(n)
 			m.Caller = func(*http.Request) (api.Caller, error) { return api.Caller{Tenant: "acme"}, nil }

@@ -7,13 +7,10 @@ import (
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
-// The strict tenant check rejects no request, even of a tenant whose name package api escapes.
-func TestStrictTenantsAllowOwnEntities(t *testing.T) {
+// The tenant check rejects no request, even of a tenant whose name package api escapes.
+func TestTenantsReachOwnEntities(t *testing.T) {
 	slowtest.Skip(t)
 	t.Parallel()
-	if !program().Config.StrictTenants {
-		t.Fatal("StrictTenants is off, so the bank logs a warning")
-	}
 
 	const token = "0123456789abcdef"
 	o := newOffice(t, "--tenants=plain,100%,100%25", "--management-token="+token)

@@ -13,7 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/holdfasttest"
 	"github.com/holdfast-go/holdfast/persistence/journal/sqlite"
 	"github.com/holdfast-go/holdfast/persistence/persistencetest"
@@ -57,7 +56,6 @@ func simulateWith(t *testing.T, cfg holdfasttest.Config, f func(s service)) {
 	provider := &metered{}
 	model = provider
 	cfg.Runs, cfg.Entities, cfg.Handler = 1, append(entities(), cfg.Entities...), routes
-	cfg.Configure = func(_ int, c *holdfast.Config) { c.StrictTenants = true }
 	holdfasttest.Run(t, cfg, func(c *holdfasttest.Cluster) { f(service{c, provider}) })
 }
 

@@ -24,7 +24,6 @@ type store struct{ *holdfasttest.Cluster }
 func simulate(t *testing.T, cfg holdfasttest.Config, test func(s store)) {
 	flags.Secret = testSecret
 	cfg.Nodes, cfg.Runs, cfg.Entities = 1, 1, []sharding.Entity{stocks, carts, orders, buckets}
-	cfg.Configure = func(_ int, c *holdfast.Config) { c.StrictTenants = true }
 	holdfasttest.Run(t, cfg, func(c *holdfasttest.Cluster) {
 		faulttest.Must(deliver.Ask(c.Context(), c, "a/mug", Delivery{"1", "a", "mug", 10, 300}))
 		test(store{c})

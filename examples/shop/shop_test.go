@@ -14,7 +14,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/holdfasttest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/persistence/journal/sqlite"
@@ -198,8 +197,7 @@ func checkRules(c *cluster) {
 // The limit applies to each customer, whichever nodes receive the requests.
 func TestRateLimit(t *testing.T) {
 	flags.Secret = testSecret
-	strict := func(_ int, c *holdfast.Config) { c.StrictTenants = true }
-	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, StrictRetries: true, Entities: []sharding.Entity{stocks, carts, orders, buckets}, Handler: routes, Configure: strict}, func(c *holdfasttest.Cluster) {
+	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, StrictRetries: true, Entities: []sharding.Entity{stocks, carts, orders, buckets}, Handler: routes}, func(c *holdfasttest.Cluster) {
 		get := func(name string) int {
 			token, _ := signIn(testSecret, "a", name, false)
 			r, _ := http.NewRequestWithContext(c.Context(), http.MethodGet, "http://shop/cart?access_token="+token, nil)

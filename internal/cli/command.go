@@ -21,7 +21,7 @@ func Command(start string, args ...string) string {
 	return strings.Join(words, " ")
 }
 
-// Word quotes a text, if necessary, so that a shell reads it as one word. For the value of a flag, write it after an
+// Word quotes a string, if necessary, so that a shell reads it as one word. For the value of a flag, write it after an
 // equal sign, because it may start with a hyphen.
 func Word(text string) string {
 	if text != "" && strings.Trim(text, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.,:/@%+") == "" {

@@ -7,7 +7,7 @@ import (
 	"unicode/utf8"
 )
 
-// Terminal returns a writer that escapes control characters, which IDs and messages may contain. The escapes are those
+// Terminal returns a writer that escapes control characters, which IDs and messages may contain. It uses the escapes
 // of JSON. The writer is safe for concurrent use.
 func Terminal(w io.Writer) io.Writer { return &terminal{w: w} }
 

@@ -107,6 +107,11 @@ type depot struct{ Left, Right *station }
 
 func (depot) IsZero() bool { return true }
 
+// anyUnion keeps the whole input in generic form.
+type anyUnion struct{ OfAny any }
+
+func (u *anyUnion) UnmarshalJSON(data []byte) error { return json.Unmarshal(data, &u.OfAny) }
+
 func encodeError(v any, use roundtrip.Use) error {
 	_, err := roundtrip.Of(reflect.TypeOf(v)).Encode(nil, v, use)
 	return err
@@ -118,8 +123,10 @@ func TestValueThatWasStoredGarbled(t *testing.T) {
 	if err := json.Unmarshal([]byte(`{"OfString":"Köln"}`), &old); err != nil {
 		t.Fatal(err)
 	}
-	if err := encodeError(old, roundtrip.Reply); err != nil {
-		t.Errorf("old reply: got %v, want no error", err)
+	for _, v := range []any{old, []anyUnion{{map[string]any{"OfAny": "Köln"}}}} {
+		if err := encodeError(v, roundtrip.Reply); err != nil {
+			t.Errorf("old reply %v: got %v, want no error", v, err)
+		}
 	}
 	if encodeError(old, roundtrip.Stored) == nil || encodeError(textOrObject{"Köln"}, roundtrip.Reply) == nil {
 		t.Error("a write of the old value or a reply with a new one was accepted")

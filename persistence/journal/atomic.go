@@ -26,7 +26,7 @@ type Transactor interface {
 	//
 	// A batch may contain multiple appends to one stream. These appends must be adjacent
 	// and have the same Token and Expected. Only the last one may contain events, a
-	// snapshot or deletions. Each earlier one only records a Command.
+	// snapshot or deletions. Each earlier one only records a Command or an Alias.
 	AppendAtomic(ctx context.Context, batch []Append) error
 }
 
@@ -41,7 +41,7 @@ func AppendAtomic(ctx context.Context, store Streams, batch []Append) error {
 }
 
 // Empty reports whether the append changes nothing.
-func (a *Append) Empty() bool { return a.Command == nil && a.keepsHistory() }
+func (a *Append) Empty() bool { return a.Command == nil && a.Alias == nil && a.keepsHistory() }
 
 func (a *Append) keepsHistory() bool {
 	return len(a.Events) == 0 && a.Snapshot == nil && !a.Forget && !a.EraseReplies
@@ -74,6 +74,6 @@ func CheckAtomic(batch []Append) error {
 // mayPrecede reports whether next may follow a in the same stream and the same atomic write.
 func (a *Append) mayPrecede(next *Append) bool {
 	// a must only record a command, so that both appends expect the same sequence number.
-	return a.Command != nil && a.keepsHistory() && a.Token == next.Token && a.Expected == next.Expected &&
-		!next.Empty() && !next.EraseReplies && (next.Command == nil || next.Command.ID != a.Command.ID)
+	return !a.Empty() && a.keepsHistory() && a.Token == next.Token && a.Expected == next.Expected &&
+		!next.Empty() && !next.EraseReplies && !a.SharesRecord(next)
 }

@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"context"
 	"strings"
 	"time"
 )
@@ -29,4 +30,12 @@ func (c *Command) Keep() time.Duration {
 type Keeper interface {
 	// Keeps is a marker method and does nothing.
 	Keeps()
+}
+
+// Renewer is implemented by a store that can extend the life of a command record. All built-in
+// stores implement it.
+type Renewer interface {
+	// RenewCommand restarts the retention period of a record, if the record exists. It needs no
+	// token, and is safe to repeat.
+	RenewCommand(ctx context.Context, s Stream, id string) error
 }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"time"
 
+	storemark "github.com/holdfast-go/holdfast/internal/record/mark"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
@@ -93,6 +94,17 @@ func (w *pruneWork) apply(ctx context.Context, t *txn) error {
 			return fmt.Errorf("%w: marks: %w", errRow, err)
 		}
 	}
+
+	// Another process may have recorded a longer period since the store was opened.
+	row, err := scanClaim(t.s.claim.QueryRowContext(ctx, storemark.RetentionRow))
+	if err != nil {
+		return err
+	}
+	recorded, err := storemark.ParseRetention(row)
+	if err != nil {
+		return err
+	}
+	w.retention = max(w.retention, recorded)
 
 	var newest int64
 	if err := t.s.newest.QueryRowContext(ctx).Scan(&newest); err != nil {

@@ -29,6 +29,11 @@ func (s *Store) appendWithAlias(ctx context.Context, a *journal.Append, checkTok
 		return 0, err
 	}
 	if a.Alias.Keep() == 0 {
+		if a.Command != nil { // a duplicate must not leave an alias that describes another request
+			if err := s.checkUnused(ctx, newWriting(&rest)); err != nil {
+				return 0, err
+			}
+		}
 		if _, err := s.append(ctx, &alias, checkToken); err != nil {
 			return 0, err
 		}
@@ -84,7 +89,7 @@ func (s *Store) RenewCommand(ctx context.Context, st journal.Stream, id string) 
 	}
 	_, f := call(ctx, s, "UpdateItem", &sdk.UpdateItemInput{
 		TableName: aws.String(s.cfg.Table), Key: key(pk, (&reader{m: item}).position(attrSK)),
-		UpdateExpression: aws.String("SET " + attrStamp + " = :now"), ConditionExpression: aws.String(attrCommand + " = :id"),
+		UpdateExpression: aws.String("SET k = :now"), ConditionExpression: aws.String("c = :id"),
 		ExpressionAttributeValues: attributes{":now": num(uint64(now.Unix())), ":id": str(id)},
 	}, s.client().UpdateItem)
 	if f != nil && !f.condition {

@@ -33,6 +33,7 @@ func (s *Store) AppendAtomic(ctx context.Context, batch []journal.Append) error 
 		return err
 	}
 	defer leave()
+	batch = splitAliases(batch)
 	if err := journal.CheckAtomic(batch); err != nil || len(batch) == 0 {
 		return err
 	}

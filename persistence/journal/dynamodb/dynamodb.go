@@ -18,6 +18,7 @@ import (
 	"github.com/aws/smithy-go/logging"
 
 	"github.com/holdfast-go/holdfast/internal/platform/awsapi"
+	"github.com/holdfast-go/holdfast/internal/record/mark"
 	"github.com/holdfast-go/holdfast/internal/wait/logqueue"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
@@ -25,6 +26,9 @@ import (
 // Store is a journal in one DynamoDB table. It is safe for concurrent use and
 // has no goroutines of its own.
 type Store struct {
+	// retention is the period that the table had recorded when it was last read.
+	retention atomic.Int64
+
 	cfg Config
 	// sdk is the current client. refreshed is its creation time in Unix nanoseconds.
 	sdk       atomic.Pointer[sdk.Client]
@@ -69,6 +73,12 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 	if err := s.verifyTable(ctx); err != nil {
 		return nil, err
 	}
+
+	retention, err := mark.OpenRetention(ctx, s, s.cfg.Retention, s.cfg.Retention != DefaultRetention)
+	if err != nil {
+		return nil, err
+	}
+	s.retention.Store(int64(retention))
 	return s, nil
 }
 
@@ -179,8 +189,11 @@ func (s *Store) Erases() {}
 // Keeps implements journal.Keeper.
 func (s *Store) Keeps() {}
 
-// Retention returns how long the store keeps the record of a command. See [Config].Retention.
-func (s *Store) Retention() time.Duration { return s.cfg.Retention }
+// Retention returns how long the store keeps the record of a command: [Config].Retention, or a longer period
+// that the store has recorded.
+func (s *Store) Retention() time.Duration {
+	return max(s.cfg.Retention, time.Duration(s.retention.Load()))
+}
 
 // Close implements journal.Journal. It waits for running calls to finish.
 func (s *Store) Close() error {

@@ -11,6 +11,7 @@ import (
 	sdk "github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/smithy-go/middleware"
 
+	"github.com/holdfast-go/holdfast/internal/record/mark"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
@@ -66,7 +67,27 @@ func (s *Store) isRecordExpired(item attributes) bool {
 	if r.has(attrStamp) {
 		start = time.Unix(int64(r.uint(attrStamp)), 0).Add(dateMargin)
 	}
-	return now != nil && r.err == nil && now.server.Sub(start) > max(s.cfg.Retention, c.Keep())
+	return now != nil && r.err == nil && now.server.Sub(start) > max(s.Retention(), c.Keep())
+}
+
+// confirmExpired is like isRecordExpired, but reads the recorded period before it reports an expiry, because another process
+// may have raised it.
+func (s *Store) confirmExpired(ctx context.Context, item attributes) (bool, error) {
+	if !s.isRecordExpired(item) {
+		return false, nil
+	}
+	if err := s.readRetention(ctx); err != nil {
+		return false, err
+	}
+	return s.isRecordExpired(item), nil
+}
+
+func (s *Store) readRetention(ctx context.Context) error {
+	retention, err := mark.Retention(ctx, s, s.cfg.Retention)
+	if err == nil {
+		s.retention.Store(int64(retention))
+	}
+	return err
 }
 
 // removeRecord removes the command record from an item.
@@ -97,6 +118,9 @@ func (s *Store) sweepIfDue(ctx context.Context, w *writing) {
 // sweepReplies continues where the last sweep of a stream stopped, and stops at the first large reply that has not
 // expired. more reports whether it stopped earlier, because of its limit.
 func (s *Store) sweepReplies(ctx context.Context, pk string) (more bool, err error) {
+	if err := s.readRetention(ctx); err != nil {
+		return false, err
+	}
 	cursor, err := s.getItem(ctx, sweepKey(pk), position{}, "")
 	if err != nil {
 		return false, err

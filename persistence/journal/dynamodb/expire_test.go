@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/record/mark"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
@@ -154,6 +155,32 @@ func TestExpiredLargeRepliesAreRemoved(t *testing.T) {
 		write(3)
 		if page, err := s.Read(t.Context(), stream("a"), 0, 0); err != nil || uint64(len(page.Events)) != seq || f.records() != 5 {
 			t.Errorf("got %d records and %d events (%v), want 5 and %d", f.records(), len(page.Events), err, seq)
+		}
+	})
+}
+
+// A process without the parameter obeys the period that another one records later, and a renewal restarts that period.
+func TestRecordedRetention(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFake()
+		s := f.open(t, func(*Config) {})
+		tok := claim(t, s, 1)
+		must(t, s, keyed(tok, 0, "renewed", 1))
+		must(t, s, keyed(tok, 1, "plain", 1))
+		if _, err := mark.RaiseRetention(t.Context(), f.open(t, func(*Config) {}), 72*time.Hour); err != nil {
+			t.Fatal(err)
+		}
+
+		pass(48 * time.Hour)
+		if !recorded(t, s, "plain") {
+			t.Error("the record has expired within the recorded period")
+		}
+		if err := s.RenewCommand(t.Context(), stream("a"), "renewed"); err != nil {
+			t.Fatal(err)
+		}
+		pass(48 * time.Hour)
+		if plain, renewed := recorded(t, s, "plain"), recorded(t, s, "renewed"); plain || !renewed {
+			t.Errorf("after four days: got the plain record %t and the renewed one %t, want only the renewed one", plain, renewed)
 		}
 	})
 }

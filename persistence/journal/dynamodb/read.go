@@ -263,8 +263,9 @@ func (s *Store) Command(ctx context.Context, st journal.Stream, id string) (jour
 	case item == nil:
 		s.hints.noteUnused(pk, last, id)
 		return journal.Command{}, false, nil
-	case s.isRecordExpired(item):
-		return journal.Command{}, false, nil
+	}
+	if expired, err := s.confirmExpired(ctx, item); expired || err != nil {
+		return journal.Command{}, false, err
 	}
 
 	cmd, err := decodeCommand(item)

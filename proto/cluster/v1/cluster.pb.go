@@ -85,7 +85,9 @@ type Member struct {
 	AppVersion string                 `protobuf:"bytes,5,opt,name=app_version,json=appVersion,proto3" json:"app_version,omitempty"`
 	JoinedAt   uint64                 `protobuf:"varint,6,opt,name=joined_at,json=joinedAt,proto3" json:"joined_at,omitempty"`
 	// types that the node has; missing if its release does not send them.
-	Types         *Types `protobuf:"bytes,7,opt,name=types,proto3" json:"types,omitempty"`
+	Types *Types `protobuf:"bytes,7,opt,name=types,proto3" json:"types,omitempty"`
+	// build identifies the node's executable.
+	Build         string `protobuf:"bytes,8,opt,name=build,proto3" json:"build,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -167,6 +169,13 @@ func (x *Member) GetTypes() *Types {
 		return x.Types
 	}
 	return nil
+}
+
+func (x *Member) GetBuild() string {
+	if x != nil {
+		return x.Build
+	}
+	return ""
 }
 
 type Types struct {
@@ -2654,7 +2663,7 @@ const file_proto_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x1eproto/cluster/v1/cluster.proto\x12\x13holdfast.cluster.v1\"*\n" +
 	"\x04Node\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
-	"\x04addr\x18\x02 \x01(\tR\x04addr\"\xe9\x01\n" +
+	"\x04addr\x18\x02 \x01(\tR\x04addr\"\xff\x01\n" +
 	"\x06Member\x12-\n" +
 	"\x04node\x18\x01 \x01(\v2\x19.holdfast.cluster.v1.NodeR\x04node\x12\x16\n" +
 	"\x06status\x18\x02 \x01(\rR\x06status\x12\x12\n" +
@@ -2663,7 +2672,8 @@ const file_proto_cluster_v1_cluster_proto_rawDesc = "" +
 	"\vapp_version\x18\x05 \x01(\tR\n" +
 	"appVersion\x12\x1b\n" +
 	"\tjoined_at\x18\x06 \x01(\x04R\bjoinedAt\x120\n" +
-	"\x05types\x18\a \x01(\v2\x1a.holdfast.cluster.v1.TypesR\x05types\">\n" +
+	"\x05types\x18\a \x01(\v2\x1a.holdfast.cluster.v1.TypesR\x05types\x12\x14\n" +
+	"\x05build\x18\b \x01(\tR\x05build\">\n" +
 	"\x05Types\x125\n" +
 	"\x05types\x18\x01 \x03(\v2\x1f.holdfast.cluster.v1.EntityTypeR\x05types\"\x9c\x01\n" +
 	"\n" +

@@ -1,6 +1,8 @@
 package codec
 
 import (
+	"fmt"
+	"hash/fnv"
 	"reflect"
 	"slices"
 	"strconv"
@@ -91,4 +93,27 @@ func acceptsWireType(f protoreflect.FieldDescriptor, typ protowire.Type) bool {
 		return typ == protowire.Fixed64Type || packed
 	}
 	return typ == protowire.VarintType || packed
+}
+
+// FieldsDigest returns a hash of the numbers and kinds of a message's fields, including those of nested messages.
+func FieldsDigest(message Descriptor) uint64 {
+	h, seen := fnv.New64a(), map[Descriptor]int{nil: 0}
+	var write func(m Descriptor)
+	write = func(m Descriptor) {
+		if n, ok := seen[m]; ok {
+			_, _ = fmt.Fprintf(h, "@%d", n)
+			return
+		}
+
+		seen[m] = len(seen)
+		for i := range m.Fields().Len() {
+			f := m.Fields().Get(i)
+			_, _ = fmt.Fprintf(h, "{%d %d %t", f.Number(), f.Kind(), f.IsList())
+			write(f.Message())
+			_, _ = fmt.Fprint(h, "}")
+		}
+	}
+
+	write(message)
+	return h.Sum64()
 }

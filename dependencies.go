@@ -8,6 +8,7 @@ import (
 	"github.com/holdfast-go/holdfast/cluster"
 	"github.com/holdfast-go/holdfast/httpapi"
 	"github.com/holdfast-go/holdfast/internal/node/environment"
+	"github.com/holdfast-go/holdfast/internal/record/builds"
 	"github.com/holdfast-go/holdfast/remote"
 	"github.com/holdfast-go/holdfast/sharding"
 )
@@ -25,6 +26,9 @@ func withProductionDefaults(e environment.Dependencies) environment.Dependencies
 		}
 	}
 
+	if e.Build == "" {
+		e.Build = builds.Executable()
+	}
 	if e.Getenv == nil {
 		e.Getenv = os.Getenv
 	}

@@ -87,8 +87,8 @@ func (n *Node) CoordinatedShutdown() *cs.Shutdown { return n.shutdown }
 
 // Shutdown stops the node and blocks until it has stopped. If
 // Config.Shutdown.Deadline passes or ctx is done, the remaining phases are
-// skipped. If ctx is already done, the node logs a warning and stops without handing
-// off its shards, so pass a signal's context through [context.WithoutCancel].
+// skipped. A ctx that was canceled before the call, such as that of a signal, does
+// not shorten the shutdown.
 //
 // While another voter is silent, the node waits to hand over its own vote, unless the
 // deadline is at most 10 s away.

@@ -79,8 +79,8 @@ func TestWorkingLogKeepsOrder(t *testing.T) {
 	})
 }
 
-// Shutdown warns about a canceled context, unless the node has already stopped.
-func TestShutdownWithCanceledContext(t *testing.T) {
+// Shutdown warns about an expired deadline, unless the node has already stopped.
+func TestShutdownWithExpiredDeadline(t *testing.T) {
 	for _, stopped := range []bool{false, true} {
 		memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 			var out bytes.Buffer
@@ -88,15 +88,15 @@ func TestShutdownWithCanceledContext(t *testing.T) {
 			cfg.Logger = slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelWarn}))
 			n := mustStart(l.On(t.Context()), t, cfg)
 
-			ctx, cancel := context.WithCancel(t.Context())
 			if stopped {
-				_ = n.Shutdown(ctx)
+				_ = n.Shutdown(t.Context())
 			}
-			cancel()
+			ctx, cancel := context.WithTimeout(t.Context(), 0)
+			defer cancel()
 			_ = n.Shutdown(ctx)
 			_ = n.Shutdown(t.Context()) // waits until the node no longer logs
 
-			if warned := strings.Contains(out.String(), "context.WithoutCancel"); warned == stopped {
+			if warned := strings.Contains(out.String(), "without a handoff"); warned == stopped {
 				t.Errorf("stopped before: %v: got the log %q, want a warning: %v", stopped, &out, !stopped)
 			}
 		})

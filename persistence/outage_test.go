@@ -80,11 +80,11 @@ func TestCorruptRowStopsItsEntityOnly(t *testing.T) {
 			c.Apply() // the shard's epoch is to be above the token's
 		}
 		c.assign(nodes[0])
-		for id, waits := range map[string]bool{"torn": false, "unknown": true, "newer": true, "panics": false} {
+		for _, id := range []string{"torn", "unknown", "newer", "panics"} {
 			began := time.Now()
 			_, err := b.deposit.Ask(withinAMinute(t), nodes[0], id, Deposit{1})
-			if took := time.Since(began); took > time.Second != waits {
-				t.Errorf("%s: got an answer after %v, want that it waits: %v, which helps only if another program could read the event", id, took, waits)
+			if took := time.Since(began); took > time.Second {
+				t.Errorf("%s: got an error after %v, want no wait, because no member has another program", id, took)
 			}
 			if !contains(err, "account/"+id, "event 3") || sharding.MayHaveRun(err) || sharding.CodeOf(err) != sharding.Unreadable {
 				t.Errorf("got %v, want it to name account/%s and event 3, and not run", err, id)

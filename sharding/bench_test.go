@@ -14,7 +14,6 @@ import (
 
 	"github.com/holdfast-go/holdfast/actor"
 	"github.com/holdfast-go/holdfast/cluster/member"
-	"github.com/holdfast-go/holdfast/internal/call/skew"
 	"github.com/holdfast-go/holdfast/remote"
 	"github.com/holdfast-go/holdfast/sharding"
 	"github.com/holdfast-go/holdfast/sharding/placement"
@@ -22,25 +21,17 @@ import (
 
 // fixed is a cluster whose table never changes.
 type fixed struct {
-	skew skew.Policy
 	self member.Node
 	view sharding.TableView
 }
 
 func (f *fixed) Self() member.Node                              { return f.self }
 func (f *fixed) SessionValid() bool                             { return true }
-func (f *fixed) Skew() skew.Policy                              { return f.skew }
 func (f *fixed) Observe(o sharding.TableObserver)               { o.TableReset(f.view) }
 func (f *fixed) Released(context.Context, []placement.Op) error { return nil }
 
 // benchNodes starts nodes on loopback; the last one owns every shard.
 func benchNodes(tb testing.TB, n int, entity sharding.Entity) []*sharding.Regions {
-	tb.Helper()
-	return benchNodesWith(tb, n, entity, skew.Policy{}, slog.New(slog.DiscardHandler))
-}
-
-// benchNodesWith is like benchNodes, with a policy for unknown fields and a logger.
-func benchNodesWith(tb testing.TB, n int, entity sharding.Entity, p skew.Policy, log *slog.Logger) []*sharding.Regions {
 	tb.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
@@ -56,7 +47,7 @@ func benchNodesWith(tb testing.TB, n int, entity sharding.Entity, p skew.Policy,
 			tb.Fatal(err)
 		}
 		transports = append(transports, e)
-		members = append(members, member.Member{Node: e.Self(), Status: member.Up})
+		members = append(members, member.Member{Node: e.Self(), Status: member.Up, Build: "1"})
 	}
 
 	def := entity.Definition().WithDefaults()
@@ -75,8 +66,8 @@ func benchNodesWith(tb testing.TB, n int, entity sharding.Entity, p skew.Policy,
 			tb.Fatal(err)
 		}
 		r, err := sharding.NewRegions(sharding.Config{
-			Cluster: &fixed{self: e.Self(), view: view, skew: p}, Transport: e, Actors: actors,
-			Entities: []sharding.Entity{entity}, Logger: log, DrainTimeout: time.Second,
+			Cluster: &fixed{self: e.Self(), view: view}, Transport: e, Actors: actors,
+			Entities: []sharding.Entity{entity}, Logger: slog.New(slog.DiscardHandler), DrainTimeout: time.Second,
 		})
 		if err != nil {
 			tb.Fatal(err)

@@ -67,8 +67,11 @@ func TestAddedMessageFieldsAreCompatible(t *testing.T) {
 		less, payLess := purses(func(q units) int { return q.Amount }, func(n int) units { return units{n} })
 		more, payMore := purses(func(q moreUnits) int { return q.Amount }, func(n int) moreUnits { return moreUnits{n, "new"} })
 		_, caller := beside(t, less, more)
-		if got, err := payMore.Ask(within(t, time.Minute), caller, "a", moreUnits{5, "x"}); err != nil || got.Amount != 5 {
+		if got, err := payMore.Ask(within(t, time.Minute), caller, "a", moreUnits{5, ""}); err != nil || got.Amount != 5 {
 			t.Errorf("by the new program: got %+v %v, want 5", got, err)
+		}
+		if _, err := payMore.Ask(within(t, time.Minute), caller, "a", moreUnits{5, "x"}); err == nil || sharding.MayHaveRun(err) {
+			t.Errorf("with the new field: got %v, want a call that has not run", err)
 		}
 		_, caller = beside(t, more, less)
 		if got, err := payLess.Ask(within(t, time.Minute), caller, "a", units{5}); err != nil || got.Amount != 5 {

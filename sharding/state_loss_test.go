@@ -169,7 +169,7 @@ func TestTimerInMove(t *testing.T) {
 			w.MoveNow(tally0, w.Nodes[1])
 			elapse(2 * time.Second)
 			fired := shardtest.MustAsk(t.Context(), t, add, w.Nodes[0], "e", 0) == 1
-			if warned := log.has("canceled a timer"); fired != restarts || warned == restarts {
+			if warned := log.has("canceled a timer"); !fired || warned {
 				t.Errorf("got fired = %v and warned = %v", fired, warned)
 			}
 		})

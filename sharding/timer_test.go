@@ -132,7 +132,7 @@ func TestTimersFireOnTheirEntity(t *testing.T) {
 func TestTimersEndWithTheirActivation(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		a := newAlarms()
-		a.typ.PassivateAfter = 10 * time.Second
+		a.typ.PassivateAfter, a.typ.Handoff = 10*time.Second, sharding.HandoffBuffer
 		w := newWorld(t, 2, nil, a.typ)
 		key := placement.Key{Type: "alarms"}
 		ctx := within(t, time.Hour)

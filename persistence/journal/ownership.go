@@ -296,27 +296,27 @@ type Prober interface {
 // possible old names: the cluster's types that have events but are no longer in the
 // program.
 //
-// If either list would be empty, Renamed returns nil for both. It also returns nil for both
-// if the store is not a [Holder].
+// If either list would be empty, Renamed returns nil for both. If the store is not a
+// [Holder], it considers only the types of the recorded [Releases].
 func Renamed(ctx context.Context, s Journal, cluster string, types map[string]int) (fresh, left []string, err error) {
-	h, ok := As[Holder](s)
-	if !ok {
-		return nil, nil, nil
-	}
-	rows, err := ListRows(ctx, h)
+	names, err := formerTypes(ctx, s, cluster)
 	if err != nil {
 		return nil, nil, err
 	}
 
-	for _, row := range rows {
-		name, ok := OwnedType(row)
-		if _, known := types[name]; !ok || known {
+	for _, name := range names {
+		if _, known := types[name]; known {
 			continue
 		}
-		if o, err := ReadOwnership(ctx, s, name); err != nil || o.Cluster != cluster {
+		o, err := ReadOwnership(ctx, s, name)
+		if errors.Is(err, ErrUnavailable) || errors.Is(err, ErrUnknown) {
+			return nil, nil, err
+		}
+		if err != nil || o.Cluster != cluster {
 			continue // the code that needs the row reports its error
 		}
-		held, err := h.Holds(ctx, name)
+
+		held, err := hasEvents(ctx, s, name, o.Shards)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -329,11 +329,9 @@ func Renamed(ctx context.Context, s Journal, cluster string, types map[string]in
 	}
 
 	for _, name := range slices.Sorted(maps.Keys(types)) {
-		held, err := h.Holds(ctx, name)
-		if err != nil {
+		if held, err := mayHaveEvents(ctx, s, name); err != nil {
 			return nil, nil, err
-		}
-		if !held {
+		} else if !held {
 			fresh = append(fresh, name)
 		}
 	}
@@ -341,4 +339,34 @@ func Renamed(ctx context.Context, s Journal, cluster string, types map[string]in
 		return nil, nil, nil
 	}
 	return fresh, left, nil
+}
+
+// formerTypes returns the names of the entity types that a cluster may have run.
+func formerTypes(ctx context.Context, s Journal, cluster string) (names []string, _ error) {
+	if h, ok := As[Holder](s); ok {
+		rows, err := ListRows(ctx, h)
+		for _, row := range rows {
+			if name, ok := OwnedType(row); ok {
+				names = append(names, name)
+			}
+		}
+		return names, err
+	}
+
+	releases, err := Releases(ctx, s, cluster)
+	for _, r := range releases {
+		names = slices.AppendSeq(names, maps.Keys(r.Events))
+	}
+	slices.Sort(names)
+	return slices.Compact(names), err
+}
+
+// mayHaveEvents is like hasEvents, but needs only one read. Unless the store is a [Holder], it assumes that a type has
+// events if it has an owner.
+func mayHaveEvents(ctx context.Context, s Journal, entityType string) (bool, error) {
+	if h, ok := As[Holder](s); ok {
+		return h.Holds(ctx, entityType)
+	}
+	o, err := ReadOwnership(ctx, s, entityType)
+	return o.Cluster != "", err
 }

@@ -26,6 +26,8 @@ const (
 type Release struct {
 	// Version of the deployment; "" if the program has none.
 	Version string `json:"version"`
+	// Build identifies the executable. It is empty for a program that uses release 14 or earlier.
+	Build string `json:"build,omitempty"`
 	// Since is when the first node of the release started.
 	Since time.Time `json:"since"`
 	// Events holds the newest version of each event that the release can read. The outer
@@ -43,6 +45,9 @@ func (r *Release) Reads(entityType, event string, version uint16) bool {
 
 // String returns a human-readable name for the release.
 func (r *Release) String() string {
+	if r.Build != "" && (r.Version == "" || r.Version == "0.0.0") { // the default of package app
+		return "build " + r.Build
+	}
 	if r.Version == "" {
 		return "the release of " + r.Since.UTC().Format("2006-01-02 15:04")
 	}
@@ -57,7 +62,7 @@ func (r *Release) mayEqual(other Release) bool {
 			return false
 		}
 	}
-	return r.Version == other.Version
+	return r.Version == other.Version && r.Build == other.Build
 }
 
 // Releases returns the recorded releases of the program that a cluster runs, newest first.
@@ -94,7 +99,7 @@ func NoteRelease(ctx context.Context, a Arbiter, cluster string, r Release) (oth
 		// is already the latest one and this node adds nothing.
 		now := r
 		if at := slices.IndexFunc(known, r.mayEqual); at >= 0 {
-			now = Release{r.Version, known[at].Since, maps.Clone(r.Events)}
+			now = Release{r.Version, r.Build, known[at].Since, maps.Clone(r.Events)}
 			maps.Copy(now.Events, known[at].Events)
 			if at == 0 && len(now.Events) == len(known[0].Events) {
 				return known[1:], nil

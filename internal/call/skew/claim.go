@@ -4,11 +4,13 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/holdfast-go/holdfast/internal/encoding/codec"
 )
 
 // A Claim states that a caller knows all fields of its protobuf message, except the listed fields. It is "*",
 // followed by a space and a path for each exception, as in "* #2 #3.7". The empty Claim covers no field. It comes from
-// callers without Config.StrictRequests, and with most requests that are not protobuf.
+// most callers of release 14, and with most requests that are not protobuf. See also [ClaimFor].
 //
 // A JSON request has a Claim only if its type writes members that it does not read. That Claim is "-", followed by a
 // space and a quoted path for each of them, as in `- "login.hasPassword"`.
@@ -16,6 +18,12 @@ type Claim string
 
 // maxClaim is the maximum length of a Claim in bytes. A request with more exceptions gets the empty Claim.
 const maxClaim = 512
+
+// ClaimFor returns the Claim that covers all fields of a message. It contains a digest of the message's fields in place of
+// an exception, so an owner that computes the same Claim knows all fields, and need not check the request.
+func ClaimFor(message codec.Descriptor) Claim {
+	return Claim("* =" + strconv.FormatUint(codec.FieldsDigest(message), 36))
+}
 
 // claimExcept returns the Claim that covers all fields except the given ones.
 func claimExcept(paths []string) Claim {

@@ -19,7 +19,6 @@ var (
 	without       = flag.String("without", "", "features to leave out, separated by commas")
 	explain       = flag.Bool("explain", false, "print each difference, and the nodes' warnings")
 	timerPrograms = flag.Uint64("timer-programs", 20, "the number of programs in TestTimersInPlannedChanges")
-	strict        = flag.Bool("strict-requests", false, "set Config.StrictRequests")
 	report        = flag.Bool("report", false, "print each program's differences as JSON instead of checking them")
 )
 

@@ -142,9 +142,6 @@ func run(t *testing.T, p *program, changes bool) *world {
 		if p.latency > 0 {
 			c.Journal = store
 		}
-		if *strict { // by name, because this package is also compiled with the previous release
-			reflect.ValueOf(c).Elem().FieldByName("StrictRequests").SetBool(true)
-		}
 		c.Observe.NoMetrics = true
 		c.Bootstrap.StableMargin = 100 * time.Millisecond
 		for typ := range 3 {

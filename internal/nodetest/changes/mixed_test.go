@@ -2,17 +2,13 @@ package changes_test
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"log/slog"
-	"maps"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/bootstrap/discovery/static"
-	"github.com/holdfast-go/holdfast/holdfasttest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/projection"
 	"github.com/holdfast-go/holdfast/sharding"
@@ -87,73 +83,5 @@ func TestCallersWithSameRole(t *testing.T) {
 				w.wantLog("may have been renamed")
 			}
 		})
-	}
-}
-
-// The owner runs a request with unknown fields, and logs each of them once, up to a limit.
-func TestUnknownRequestFields(t *testing.T) {
-	before, after := persistence.NewState[int64]("wallet"), persistence.NewState[int64]("wallet")
-	reply, methods := func(sum int64) int64 { return sum }, map[string]sharding.Method[map[string]int, int64]{}
-	for _, name := range []string{"known", "renamed", "many", "step"} {
-		persistence.Update(before, name, func(sum int64, q tipOnly) (int64, error) { return sum + q.Amount, nil }, reply)
-		methods[name] = persistence.Update(after, name, func(sum int64, _ map[string]int) (int64, error) { return sum + 1, nil }, reply)
-	}
-
-	var log strings.Builder
-	logger := slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))
-	runs := 0
-	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 2, Logger: logger, Entities: []sharding.Entity{before}}, func(c *holdfasttest.Cluster) {
-		runs++
-		c.Replace(0, after)
-		time.Sleep(20 * time.Second)
-
-		ctx, n := c.Context(), c.Node(0)
-		for i := range 100 {
-			id := fmt.Sprint(i)
-			must(methods["known"].Ask(ctx, n, id, map[string]int{"amount": 1, "tip": 1}))
-			must(methods["renamed"].Ask(ctx, n, id, map[string]int{"amount": 1, "gratuity": 1}))
-			must(methods["many"].Ask(ctx, n, id, map[string]int{"amount": 1, "extra" + id: 1}))
-			check(persistence.Transact(ctx, n, methods["step"].On(id, map[string]int{"amount": 1, "gratuity": 1}, nil)))
-		}
-	})
-
-	for text, want := range map[string]int{"method=known": 0, "method=renamed field=gratuity": 1, "method=step field=gratuity": 1, "method=many": 16} {
-		if got := strings.Count(log.String(), text); got != want*runs {
-			t.Errorf("got %d warnings with %q, want %d", got, text, want*runs)
-		}
-	}
-}
-
-// subscribers drops the addresses that have opted out when it is decoded.
-type subscribers map[string]string
-
-func (s *subscribers) UnmarshalJSON(data []byte) error {
-	err := json.Unmarshal(data, (*map[string]string)(s))
-	maps.DeleteFunc(*s, func(_, status string) bool { return status == "out" })
-	return err
-}
-
-// A map entry that the owner drops looks like an unknown field, but its key may be personal data.
-func TestUnknownRequestFieldsOmitKeys(t *testing.T) {
-	type mailing struct{ To subscribers }
-	before, after := sharding.NewType[int]("list"), sharding.NewType[int]("list")
-	sharding.Handle(before, "send", func(*int, mailing) (int, error) { return 0, nil })
-	send := sharding.Handle(after, "send", func(*int, map[string]map[string]string) (int, error) { return 0, nil })
-
-	var log strings.Builder
-	logger := slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))
-	cfg := holdfasttest.Config{Runs: 1, Nodes: 2, Logger: logger, Entities: []sharding.Entity{before}}
-	holdfasttest.Run(t, cfg, func(c *holdfasttest.Cluster) {
-		c.Replace(0, after)
-		time.Sleep(20 * time.Second)
-
-		newer := map[string]map[string]string{"To": {"anna": "out"}, "Subject": {"en": "News"}}
-		for i := range 100 {
-			must(send.Ask(c.Context(), c.Node(0), fmt.Sprint(i), newer))
-		}
-	})
-
-	if got := log.String(); !strings.Contains(got, "field=Subject") || strings.Contains(got, "anna") {
-		t.Errorf("got the log %s, want a warning about Subject without the map's key", got)
 	}
 }

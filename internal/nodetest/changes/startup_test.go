@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -143,16 +144,48 @@ func TestUnmarshalJSONReadsOldName(t *testing.T) {
 	})
 }
 
-// withoutRecords is a store that can neither read nor write the recorded fields.
+// withoutRecords is a store whose recorded fields always appear to be missing.
 type withoutRecords struct{ journal.Journal }
 
 func (s withoutRecords) Unwrap() journal.Journal { return s.Journal }
 
 func (s withoutRecords) ReadClaim(ctx context.Context, name string) (journal.Claim, error) {
 	if shapes.IsRow(name) {
-		return journal.Claim{}, journal.ErrRefused
+		return journal.Claim{}, nil
 	}
 	return s.Journal.ReadClaim(ctx, name)
+}
+
+// flakyRecords is a store whose first reads of the recorded fields fail.
+type flakyRecords struct {
+	journal.Journal
+
+	failures *atomic.Int32
+}
+
+func (s flakyRecords) Unwrap() journal.Journal { return s.Journal }
+
+func (s flakyRecords) ReadClaim(ctx context.Context, name string) (journal.Claim, error) {
+	if shapes.IsRow(name) && s.failures.Add(-1) >= 0 {
+		return journal.Claim{}, journal.ErrUnavailable
+	}
+	return s.Journal.ReadClaim(ctx, name)
+}
+
+// A node does not start unchecked. It retries the read, and exits if the store stays unavailable.
+func TestRenameCheckAfterFailedReads(t *testing.T) {
+	inWorld(t, func(w *world) {
+		var failures atomic.Int32
+		w.store = flakyRecords{w.store, &failures}
+		w.deploy(walletsOf[money](), nil)
+
+		for n, exit := range map[int32]int{3: 13, 1 << 30: 15} {
+			failures.Store(n)
+			if err := w.try(walletsOf[renamed](), nil); holdfast.ExitCode(err) != exit {
+				w.Errorf("after %d failures: got %v, want the exit code %d", n, err, exit)
+			}
+		}
+	})
 }
 
 // Without a record the node starts, and commands to an old state do not end the protection of recent ones.
@@ -165,7 +198,6 @@ func TestRenameWithoutRecord(t *testing.T) {
 			w.deploy(release(old.Entity), func(ctx context.Context, n *holdfast.Node) { must(old.add.Ask(ctx, n, id, 100)) })
 		}
 
-		w.wantLog("cannot read the recorded fields")
 		w.wantLog("cannot record the fields")
 		for range 2 {
 			w.deploy(release(next.Entity), func(ctx context.Context, n *holdfast.Node) {

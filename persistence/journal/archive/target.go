@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/holdfast-go/holdfast/internal/record/builds"
 	"github.com/holdfast-go/holdfast/internal/record/bulk"
 	"github.com/holdfast-go/holdfast/internal/record/mark"
 	"github.com/holdfast-go/holdfast/internal/record/shapes"
@@ -67,7 +68,7 @@ func (t *target) setVoters(ctx context.Context, names, voters []string) error {
 // storeRows stores those rows that hold the owner of an entity type, or that carriedRows returns.
 func (t *target) storeRows(ctx context.Context, rows []Cluster) error {
 	for _, row := range rows {
-		if slices.Contains(mark.Carried(), row.Name) || shapes.IsRow(row.Name) || strings.HasPrefix(row.Name, mark.TenantsPrefix) {
+		if slices.Contains(mark.Carried(), row.Name) || shapes.IsRow(row.Name) || builds.IsRow(row.Name) || strings.HasPrefix(row.Name, mark.TenantsPrefix) {
 			if err := updateRow(ctx, t.s, row.Name, func(journal.Claim) journal.Claim { return journal.Claim{Owner: row.Owner} }); err != nil {
 				return err
 			}

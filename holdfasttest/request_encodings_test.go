@@ -19,7 +19,7 @@ func (l login) MarshalJSON() ([]byte, error) {
 }
 
 // A member that the caller does not read either is not a new field, and does not hide one.
-func TestStrictRequestsWithUnreadMember(t *testing.T) {
+func TestRequestWithUnreadMember(t *testing.T) {
 	type oldRequest struct {
 		Cents  int64
 		Logins map[string]login
@@ -33,7 +33,7 @@ func TestStrictRequestsWithUnreadMember(t *testing.T) {
 	logins := map[string]login{"alice": {"secret"}}
 
 	t.Run("same release", func(t *testing.T) {
-		runUpdate(t, Config{}, onAllNodes, old.entities(), old.entities(), func(c *Cluster) {
+		runUpdate(t, Config{}, old.entities(), old.entities(), func(c *Cluster) {
 			old.wantAccepted(c, "", oldRequest{3, logins})
 		})
 	})
@@ -50,17 +50,12 @@ func TestUnknownFieldIsReportedWithoutKeys(t *testing.T) {
 	next := newBilling(func(map[string]newItem) int64 { return 1 })
 	q := map[string]newItem{"alice@example.com": {Discount: 2}, "bob@example.com": {Discount: 2}}
 
-	t.Run("warnings", func(t *testing.T) {
-		testIgnoredField(t, old.entities(), next, q, "method=charge field=*.Discount", "value=input field=*.Discount")
-	})
-	t.Run("errors", func(t *testing.T) {
-		runUpdate(t, Config{Nodes: 2}, onAllNodes, old.entities(), next.entities(), func(c *Cluster) {
-			for name, call := range next.calls(q) {
-				text := fmt.Sprint(callUntilDeadline(c, call, name))
-				if !strings.Contains(text, "it has *.Discount, which") {
-					c.Errorf("%s: got %s, want an error about *.Discount", name, text)
-				}
+	runUpdate(t, Config{Nodes: 2}, old.entities(), next.entities(), func(c *Cluster) {
+		for name, call := range next.calls(q) {
+			text := fmt.Sprint(callUntilDeadline(c, call, name))
+			if !strings.Contains(text, "it has *.Discount, which") {
+				c.Errorf("%s: got %s, want an error about *.Discount", name, text)
 			}
-		})
+		}
 	})
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/holdfast-go/holdfast/internal/encoding/jsondiff"
 )
 
-// This file implements holdfast.Config.StrictRequests for calls; see package skew. An owner rejects a request with an
-// unknown field like a call to an unknown method, so the call waits for the next owner; see unsupportedCalls.
+// An owner returns a request that has an unknown field like a call to an unknown method, so the call waits for the next
+// owner; see unsupportedCalls and package skew. The check costs nothing if the caller and the owner have the same type.
 
 // envelope is embedded under an unexported name.
 type envelope = skew.Envelope //nolint:unused // it is only embedded
@@ -33,44 +33,53 @@ func (r *region) hasProgramRequests(m *MethodDef) bool {
 }
 
 // claimFields returns the claim for an encoded request of this node.
-func (m *MethodDef) claimFields(raw []byte, request any) skew.Claim {
+func (r *Regions) claimFields(m *MethodDef, raw []byte, request any) skew.Claim {
+	if isDefault(m.codec) && !skew.HasEnvelope(m) {
+		switch {
+		case m.message == nil && m.symmetric:
+			return ""
+		case m.message != nil && !r.mixedPrograms.Load():
+			// The fields of a newer client are not listed. If another program joins while the call waits, it may
+			// return the call needlessly, but it cannot lose a field.
+			return m.wholeClaim
+		}
+	}
+
 	q := m.programRequest(raw, request)
 	return q.Claim()
 }
 
 // claimStepFields adds the claims to first, which is the request that starts the transaction.
-func (t *Transaction) claimStepFields(first any) {
+func (r *Regions) claimStepFields(t *Transaction, first any) {
 	if steps, ok := first.(skew.Steps); ok {
 		steps.SetClaims(func(i int, raw []byte) skew.Claim {
-			return t.Steps[i].Method.claimFields(raw, t.Steps[i].Request)
+			return r.claimFields(t.Steps[i].Method, raw, t.Steps[i].Request)
 		})
 	}
 }
 
-// decodePeerRequest decodes a request from another node, and rejects or logs its unknown fields. It runs user code,
-// so no lock may be held.
-func (r *region) decodePeerRequest(m *MethodDef, raw []byte, claim skew.Claim) (any, error) {
-	request, err := guardDecode(m.DecodeRequest, raw)
-	if err == nil && (r.regions.skew.Strict || r.regions.mixedVersions.Load()) {
-		err = r.checkFields(m, raw, request, claim)
-	}
-	return request, err
-}
-
-// checkFields returns an error if a decoded request must not run because of its unknown fields.
-func (r *region) checkFields(m *MethodDef, raw []byte, request any, claim skew.Claim) error {
+// decodePeerRequest decodes a request from another node, and rejects its unknown fields. It runs user code, so no lock may
+// be held.
+func (r *region) decodePeerRequest(m *MethodDef, raw, claim []byte) (any, error) {
 	if !r.hasProgramRequests(m) {
-		r.warnOfStepMessages(request)
-		return nil
+		return guardDecode(m.DecodeRequest, raw)
 	}
 
-	// Without a claim, the unknown fields of a protobuf message can only be logged.
-	q := m.programRequest(raw, request)
-	if !r.regions.skew.Strict || (q.Message != nil && claim == "") {
-		r.warnOfUnknownMessageFields(m, &q)
-		return nil
+	var complete bool
+	request, err := guardDecode(func(raw []byte) (v any, err error) {
+		v, complete, err = m.decodeFields(raw)
+		return v, err
+	}, raw)
+	if err != nil {
+		return request, err
 	}
-	return q.Check(claim)
+
+	sameType := (complete && m.symmetric) || (len(claim) > 0 && string(claim) == string(m.wholeClaim))
+	if sameType && !r.hasEnvelope {
+		return request, nil
+	}
+	q := m.programRequest(raw, request)
+	return request, q.Check(skew.Claim(claim))
 }
 
 // isFromOtherVersion reports whether an error of decodePeerRequest means that another version of the program could

@@ -3,7 +3,6 @@ package holdfasttest
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -115,12 +114,12 @@ func fromNewerClient[M proto.Message](m M, size int) M {
 
 // runUpdate calls f when node 0, which is a caller, runs next, and the two owners still run old. The releases have the
 // same AppVersion.
-func runUpdate(t *testing.T, cfg Config, strict func(node int) bool, old, next []sharding.Entity, f func(c *Cluster)) {
+func runUpdate(t *testing.T, cfg Config, old, next []sharding.Entity, f func(c *Cluster)) {
 	t.Helper()
 	slowtest.Skip(t)
 	cfg.Runs, cfg.Entities = 1, old
 	cfg.Configure = func(node int, c *holdfast.Config) {
-		c.StrictRequests, c.Roles = strict(node), []string{"owner"}
+		c.Roles = []string{"owner"}
 		if node == 0 {
 			c.Roles = []string{"caller"}
 		}
@@ -130,8 +129,6 @@ func runUpdate(t *testing.T, cfg Config, strict func(node int) bool, old, next [
 		f(c)
 	})
 }
-
-func onAllNodes(int) bool { return true }
 
 // wantAccepted checks that each kind of call with q succeeds, and stores 3.
 func (b *billing[Q]) wantAccepted(c *Cluster, prefix string, q Q) {
@@ -166,10 +163,10 @@ func callUntilDeadline(c *Cluster, call func(context.Context, sharding.Router, s
 // testNewField checks that q, which sets the new field, runs only once the owners know that field.
 func testNewField[Q any](t *testing.T, old []sharding.Entity, b *billing[Q], q, unset Q) {
 	t.Helper()
-	runUpdate(t, Config{}, onAllNodes, old, b.entities(), func(c *Cluster) {
+	runUpdate(t, Config{}, old, b.entities(), func(c *Cluster) {
 		for name, call := range b.calls(q) {
 			err := callUntilDeadline(c, call, name)
-			if err == nil || sharding.MayHaveRun(err) || !strings.Contains(err.Error(), "StrictRequests") {
+			if err == nil || sharding.MayHaveRun(err) || !strings.Contains(err.Error(), "which this program does not know") {
 				c.Errorf("%s: got %v, want an error of a call that has not run", name, err)
 			}
 			if got := b.amountOf(c, name); got != 0 {
@@ -226,7 +223,7 @@ func testNewField[Q any](t *testing.T, old []sharding.Entity, b *billing[Q], q, 
 	})
 }
 
-func TestStrictRequestsWithNewField(t *testing.T) {
+func TestNewFieldWaitsForOwner(t *testing.T) {
 	// An owner decodes large requests later than small ones.
 	for _, size := range []int{0, 10_000} {
 		t.Run(fmt.Sprint("JSON/", size), func(t *testing.T) {
@@ -245,112 +242,34 @@ func TestStrictRequestsWithNewField(t *testing.T) {
 	}
 }
 
-// Fields that the caller only passes on are accepted, whichever nodes have the setting.
-func TestStrictRequestsFromNewerClient(t *testing.T) {
-	onOwners := func(node int) bool { return node > 0 }
-	for name, strict := range map[string]func(int) bool{"all": onAllNodes, "owners": onOwners} {
+// Fields that the caller only passes on are accepted, also while another program is in the cluster.
+func TestFieldsOfNewerClient(t *testing.T) {
+	b, _ := protobufReleases()
+	same, _ := protobufReleases()
+	for name, next := range map[string]*billing[*wrapperspb.Int64Value]{"one build": b, "two builds": same} {
 		t.Run(name, func(t *testing.T) {
-			b, _ := protobufReleases()
-			runUpdate(t, Config{}, strict, b.entities(), b.entities(), func(c *Cluster) {
-				b.wantAccepted(c, "small-", fromNewerClient(wrapperspb.Int64(3), 1))
-				b.wantAccepted(c, "large-", fromNewerClient(wrapperspb.Int64(3), 10_000))
+			runUpdate(t, Config{}, b.entities(), next.entities(), func(c *Cluster) {
+				next.wantAccepted(c, "small-", fromNewerClient(wrapperspb.Int64(3), 1))
+				next.wantAccepted(c, "large-", fromNewerClient(wrapperspb.Int64(3), 10_000))
 			})
 		})
 	}
-}
 
-// Without the setting, requests run without the field. Each owner reports that once, in its log and in the test's.
-func TestIgnoredFieldIsReported(t *testing.T) {
-	oldJSON, nextJSON := jsonReleases()
-	t.Run("JSON", func(t *testing.T) {
-		testIgnoredField(t, oldJSON.entities(), nextJSON, newCharge{Cents: 3, Discount: 2},
-			"method=charge field=Discount", "entity_type=invoice value=input")
-	})
-
-	old, next := protobufReleases()
-	t.Run("protobuf", func(t *testing.T) {
-		testIgnoredField(t, old.entities(), next, &durationpb.Duration{Seconds: 3, Nanos: 2},
-			"method=charge field=#2", "entity_type=invoice method=begin field=#2")
-	})
-}
-
-func testIgnoredField[Q any](t *testing.T, old []sharding.Entity, b *billing[Q], q Q, warnings ...string) {
-	t.Helper()
-	var log strings.Builder
-	cfg := Config{Nodes: 2, Logger: slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))}
-	runs := 0
-	runUpdate(t, cfg, func(int) bool { return false }, old, b.entities(), func(c *Cluster) {
-		runs++
-		b.wantAccepted(c, "", q)
-		for _, note := range []string{"account.charge ignores the unknown field", "StrictRequests"} {
-			if !strings.Contains(c.history.String(), note) {
-				c.Errorf("the test's log lacks %q", note)
-			}
-		}
-	})
-
-	for _, text := range warnings {
-		if got := strings.Count(log.String(), text); got != runs {
-			t.Errorf("got %d warnings with %q, want %d", got, text, runs)
-		}
-	}
-}
-
-func TestIgnoredFieldOfStepIsReported(t *testing.T) {
-	old, next := protobufReleases()
-	runUpdate(t, Config{Nodes: 2}, func(int) bool { return false }, old.entities(), next.entities(), func(c *Cluster) {
-		step := next.charge.On("a", &durationpb.Duration{Seconds: 3, Nanos: 2}, nil)
-		if err := persistence.Transact(c.Context(), c.Node(0), step); err != nil {
-			c.Fatal(err)
-		}
-		if note := "account.charge ignores the unknown field #2"; !strings.Contains(c.history.String(), note) {
-			c.Errorf("the test's log lacks %q", note)
-		}
-	})
-}
-
-func awaitsCharge[Q any]() *workflow.Type[Q, struct{}] {
-	typ := workflow.New("await", func(ctx context.Context, w *workflow.Run, _ Q) (struct{}, error) {
-		_, err := workflow.Signal[Q]("charge").Receive(ctx, w, time.Hour)
-		return struct{}{}, err
-	})
-	typ.Role = "owner"
-	return typ
-}
-
-// The setting cannot protect a signal, so the loss is reported. A field that a release has removed from an older
-// workflow's input is not.
-func TestIgnoredFieldOfSignalIsReported(t *testing.T) {
-	before, after := awaitsCharge[newCharge](), awaitsCharge[oldCharge]()
-	runUpdate(t, Config{Nodes: 2}, onAllNodes, []sharding.Entity{before}, nil, func(c *Cluster) {
-		ctx, q := c.Context(), newCharge{Cents: 3, Discount: 2}
-		if err := before.Start(ctx, c.Node(0), "a", q); err != nil {
-			c.Fatal(err)
-		}
-
-		time.Sleep(time.Second)
-		c.Replace(1, after)
-		if err := workflow.Signal[newCharge]("charge").Send(ctx, c.Node(0), before, "a", q); err != nil {
-			c.Fatal(err)
-		}
-		if _, err := before.Wait(ctx, c.Node(0), "a"); err != nil {
-			c.Fatal(err)
-		}
-
-		notes := c.history.String()
-		if !strings.Contains(notes, "of its signal") || strings.Contains(notes, "of its input") {
-			c.Errorf("want a report about the signal only; got:\n%s", notes)
-		}
+	// The owner's message has other fields than the caller's, so it checks the request.
+	t.Run("two schemas", func(t *testing.T) {
+		old, next := protobufReleases()
+		runUpdate(t, Config{}, old.entities(), next.entities(), func(c *Cluster) {
+			next.wantAccepted(c, "", fromNewerClient(&durationpb.Duration{Seconds: 3}, 1))
+		})
 	})
 }
 
 // Through faults, an update and its rollback, every acknowledged charge has its discount.
-func TestStrictRequestsUnderFaults(t *testing.T) {
+func TestNewFieldUnderFaults(t *testing.T) {
 	slowtest.Skip(t)
 	old, next := jsonReleases()
 	old.accounts.Role, next.accounts.Role = "", ""
 	cfg := Config{Runs: 2, Entities: []sharding.Entity{old.accounts}}
-	cfg.Configure = func(_ int, c *holdfast.Config) { c.StrictRequests = true }
 
 	Run(t, cfg, func(c *Cluster) {
 		c.Replace(0, next.accounts)

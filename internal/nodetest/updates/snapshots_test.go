@@ -1,0 +1,280 @@
+package updates_test
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/proto"                  //nolint:depguard // as users have them
+	"google.golang.org/protobuf/types/known/durationpb" //nolint:depguard // as users have them
+	"google.golang.org/protobuf/types/known/wrapperspb" //nolint:depguard // as users have them
+
+	"github.com/holdfast-go/holdfast/holdfasttest"
+	"github.com/holdfast-go/holdfast/persistence"
+	"github.com/holdfast-go/holdfast/problems"
+	"github.com/holdfast-go/holdfast/sharding"
+)
+
+type (
+	meter struct{ Total int }
+	read  struct{ Units int }
+)
+
+// meters is one build of a program. It counts the calls of Apply.
+type meters struct {
+	*persistence.Type[meter, read]
+
+	// add stores one event for each number.
+	add     sharding.Method[[]int, int]
+	total   sharding.Method[struct{}, int]
+	applied atomic.Int64
+}
+
+// newMeters returns a build that counts each reading of at least faultyFrom units twice, unless that is zero.
+func newMeters(faultyFrom int) *meters {
+	m := new(meters)
+	m.Type = persistence.NewType("meter", func(s meter, e read) meter {
+		m.applied.Add(1)
+		if faultyFrom > 0 && e.Units >= faultyFrom {
+			s.Total += e.Units
+		}
+		return meter{s.Total + e.Units}
+	})
+	m.SnapshotEvery = 5
+	m.add = persistence.Handle(m.Type, "add", func(_ meter, units []int) (events []read, _ error) {
+		for _, n := range units {
+			events = append(events, read{n})
+		}
+		return events, nil
+	}, func(s meter) int { return s.Total })
+	m.total = persistence.Query(m.Type, "total", func(s meter, _ struct{}) (int, error) { return s.Total, nil })
+	return m
+}
+
+// fill gives an entity a snapshot, and a total of five times units.
+func (m *meters) fill(c *holdfasttest.Cluster, id string, units int) {
+	c.Helper()
+	ask(c, 0, m.add, id, []int{units, units, units, units, units})
+}
+
+func (m *meters) want(c *holdfasttest.Cluster, id string, total int) {
+	c.Helper()
+	if got := ask(c, 0, m.total, id, struct{}{}); got != total {
+		c.Errorf("meter %s: got %d, want %d", id, got, total)
+	}
+}
+
+// The fault affects one entity in many, so a sample would miss it.
+func TestRollbackDiscardsSnapshots(t *testing.T) {
+	good, faulty, hotfix := newMeters(0), newMeters(100), newMeters(0)
+	for _, handoff := range []sharding.Handoff{sharding.HandoffBuffer, sharding.HandoffTransfer} {
+		good.Handoff, faulty.Handoff, hotfix.Handoff = handoff, handoff, handoff
+		run(t, good.Type, func(c *holdfasttest.Cluster) {
+			deploy(c, faulty.Type)
+			for i := range 20 {
+				faulty.fill(c, fmt.Sprint(i), 1)
+			}
+			faulty.fill(c, "large", 100)
+			faulty.fill(c, "dormant", 100)
+
+			deploy(c, good.Type)
+			for i := range 20 {
+				good.want(c, fmt.Sprint(i), 5)
+			}
+			good.want(c, "large", 500)
+			if got, err := good.Load(c.Context(), c.Journal(), "dormant"); err != nil || got.State.Total != 500 {
+				c.Errorf("Load: got %v, %v; want 500", got.State, err)
+			}
+
+			// The next build must not return to the snapshots of the withdrawn one.
+			deploy(c, hotfix.Type)
+			for i := range 20 {
+				hotfix.want(c, fmt.Sprint(i), 5)
+			}
+			hotfix.want(c, "dormant", 500)
+		})
+	}
+}
+
+// The old nodes never restart, and inherit the canary's entities.
+func TestCanarySnapshotsAreDiscarded(t *testing.T) {
+	good, faulty := newMeters(0), newMeters(1)
+	run(t, good.Type, func(c *holdfasttest.Cluster) {
+		c.Replace(2, faulty.Type)
+		time.Sleep(time.Minute)
+		for i := range 30 {
+			good.fill(c, fmt.Sprint(i), 1)
+		}
+		if faulty.applied.Load() == 0 {
+			c.Fatal("the canary has no entities")
+		}
+
+		c.Replace(2, good.Type)
+		for i := range 30 {
+			good.want(c, fmt.Sprint(i), 5)
+		}
+	})
+}
+
+func TestChangedApplyIsFoundAndReported(t *testing.T) {
+	faulty, fixed, later := newMeters(1), newMeters(0), newMeters(0)
+	run(t, faulty.Type, func(c *holdfasttest.Cluster) {
+		for i := range 30 {
+			faulty.fill(c, fmt.Sprint(i), 1)
+		}
+
+		deploy(c, fixed.Type)
+		done := make(chan struct{})
+		for i := range 20 {
+			c.Go(func(context.Context) {
+				defer func() { done <- struct{}{} }()
+				fixed.want(c, fmt.Sprint(i), 5)
+			})
+		}
+		for range 20 {
+			<-done
+		}
+		if !reports(c, problems.SnapshotsDiffer) {
+			c.Error("the mismatch is not reported")
+		}
+
+		deploy(c, later.Type)
+		later.want(c, "29", 5)
+		if reports(c, problems.SnapshotsDiffer) {
+			c.Error("the next build still reports the mismatch")
+		}
+	})
+}
+
+// An entity that was loaded from a wrong snapshot is corrected once a later sample shows the mismatch.
+func TestMismatchReloadsEntities(t *testing.T) {
+	faulty, fixed := newMeters(100), newMeters(0)
+	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 1, Entities: []sharding.Entity{faulty.Type}}, func(c *holdfasttest.Cluster) {
+		faulty.fill(c, "small", 1)
+		for i := range 40 {
+			faulty.fill(c, fmt.Sprint(i), 100)
+		}
+
+		c.Replace(0, fixed.Type)
+		fixed.want(c, "small", 5)
+		for i := range 40 {
+			ask(c, 0, fixed.total, fmt.Sprint(i), struct{}{})
+		}
+		time.Sleep(time.Second)
+		for i := range 40 {
+			fixed.want(c, fmt.Sprint(i), 500)
+		}
+	})
+}
+
+// An ordinary deployment replays few events, and reports nothing.
+func TestUpdateKeepsSnapshots(t *testing.T) {
+	const entities, history = 300, 50
+	first, next := newMeters(0), newMeters(0)
+	run(t, first.Type, func(c *holdfasttest.Cluster) {
+		for i := range entities {
+			ask(c, 0, first.add, fmt.Sprint(i), make([]int, history))
+		}
+
+		deploy(c, next.Type)
+		next.applied.Store(0)
+		for i := range entities {
+			next.want(c, fmt.Sprint(i), 0)
+		}
+		if reports(c, problems.SnapshotsDiffer) {
+			c.Error("a mismatch is reported")
+		}
+		if replays := next.applied.Load() / history; replays == 0 || replays > entities/25 {
+			c.Errorf("%d of %d histories were replayed, want a small sample", replays, entities)
+		}
+	})
+}
+
+func TestDeletedEventsKeepTheirSnapshot(t *testing.T) {
+	first, next := newMeters(0), newMeters(0)
+	first.KeepEvents, next.KeepEvents = time.Minute, time.Minute
+	run(t, first.Type, func(c *holdfasttest.Cluster) {
+		deploy(c, next.Type)
+		next.fill(c, "a", 1)
+		time.Sleep(2 * time.Minute)
+		next.fill(c, "a", 1)
+
+		deploy(c, first.Type)
+		first.applied.Store(0)
+		first.want(c, "a", 10)
+		if n := first.applied.Load(); n > 0 {
+			c.Errorf("%d events were replayed, so none were deleted", n)
+		}
+	})
+}
+
+func newProtobufMeters[S proto.Message](apply func(S, read) S, large func(S) int32) (sharding.Entity, sharding.Method[int, int32]) {
+	typ := persistence.NewType("meter", apply)
+	typ.SnapshotEvery = 1
+	return typ, persistence.Handle(typ, "add", func(_ S, n int) ([]read, error) { return []read{{n}}, nil }, large)
+}
+
+// Duration stands for an Int64Value with a second field, which counts the large readings. It is zero in the first samples.
+func TestNewProtobufFieldIsComputed(t *testing.T) {
+	first, addFirst := newProtobufMeters(func(s *wrapperspb.Int64Value, e read) *wrapperspb.Int64Value {
+		return wrapperspb.Int64(s.GetValue() + int64(e.Units))
+	}, func(*wrapperspb.Int64Value) int32 { return 0 })
+	next, addNext := newProtobufMeters(func(s *durationpb.Duration, e read) *durationpb.Duration {
+		return &durationpb.Duration{Seconds: s.GetSeconds() + int64(e.Units), Nanos: s.GetNanos() + int32(e.Units/100)}
+	}, (*durationpb.Duration).GetNanos)
+
+	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 1, Entities: []sharding.Entity{first}}, func(c *holdfasttest.Cluster) {
+		ask(c, 0, addFirst, "small", 1)
+		ask(c, 0, addFirst, "large", 100)
+		c.Replace(0, next)
+		ask(c, 0, addNext, "small", 1)
+		if got := ask(c, 0, addNext, "large", 100); got != 2 {
+			c.Errorf("got %d large readings, want 2", got)
+		}
+	})
+}
+
+type reset struct{}
+
+func newResettableMeters(knowsReset bool) (sharding.Entity, sharding.Method[bool, int]) {
+	typ := persistence.NewType("meter", func(n int, _ any) int { return n + 1 })
+	persistence.Event[read](typ, "read")
+	if knowsReset {
+		persistence.Event[reset](typ, "reset")
+	}
+	return typ, persistence.Handle(typ, "add", func(_ int, resets bool) ([]any, error) {
+		if resets {
+			return []any{reset{}}, nil
+		}
+		return []any{read{1}}, nil
+	}, func(n int) int { return n })
+}
+
+func TestUnreadableEventsAfterRollback(t *testing.T) {
+	first, addFirst := newResettableMeters(false)
+	next, addNext := newResettableMeters(true)
+
+	for _, stored := range []bool{true, false} {
+		run(t, first, func(c *holdfasttest.Cluster) {
+			deploy(c, next)
+			ask(c, 0, addNext, "a", stored)
+			deploy(c, first)
+			if got := reports(c, problems.EventsUnreadable); got != stored {
+				c.Errorf("got the report %v, want %v", got, stored)
+			}
+
+			began := time.Now()
+			_, err := addFirst.Ask(c.Context(), c.Node(0), "a", false)
+			if unreadable := err != nil && sharding.CodeOf(err) == sharding.Unreadable; unreadable != stored || time.Since(began) > time.Second {
+				c.Errorf("got %v after %v", err, time.Since(began))
+			}
+
+			deploy(c, next)
+			if reports(c, problems.EventsUnreadable) {
+				c.Error("the release that knows the event reports it")
+			}
+		})
+	}
+}

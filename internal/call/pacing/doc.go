@@ -14,6 +14,10 @@
 //
 // A late renewal alone does not start pacing, because pacing cannot help against an election or a slow network.
 //
+// A few dozen expensive requests can also cost a node its session. If the session is about to expire although the run
+// queue is short, a throttle therefore adapts the turns to the duration of the rounds. It gives up if even the fewest
+// turns do not shorten the queue.
+//
 // Goroutines that compute make every round long, so the same number of turns admits fewer requests per second. To limit
 // that harm, a Pacer admits the rate from before pacing started, unless the session is about to expire.
 //

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"errors"
 	"fmt"
 	"io"
 
@@ -56,6 +57,10 @@ func (f fsm) Restore(rc io.ReadCloser) error {
 	if err != nil {
 		return fmt.Errorf("cluster: read table snapshot: %w", err)
 	}
+	if len(b) == 0 { // it would decode to an empty table, and Raft would skip the entries that it stands for
+		return errors.New("cluster: the table snapshot is empty")
+	}
+
 	s, err := wire.DecodeTable(b)
 	if err != nil {
 		return err

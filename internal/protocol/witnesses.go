@@ -12,7 +12,7 @@ import (
 // of all nodes, so every other member must confirm as a witness that it is refused, too. A round of such requests is an
 // inquiry, and two inquiries must succeed. If all witnesses are refused by a node that is still
 // running, that node has lost all its connections. Between the two inquiries, it either connects to a member,
-// which then reports that it is alive, or suspends its own session.
+// which then reports that it is alive, or suspends its own session. If it notices nothing, the rule in pledges.go stops it.
 
 const (
 	// Grace is the time between the two inquiries.
@@ -70,6 +70,7 @@ func (d *FailureDetector) askWitnesses(f *Facts, x *suspicion) {
 	witnesses := slices.DeleteFunc(d.otherLiveMembers(f), func(n member.Node) bool { return n.ID == x.node.ID })
 	if len(witnesses) == 0 {
 		d.retractBelief(f, x)
+		x.lingered = true // the member needs no pledge, so a witness that joins later must not count
 		return
 	}
 

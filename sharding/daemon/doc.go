@@ -34,6 +34,9 @@
 // keeps renewing. If the node loses its session, ctx is canceled with ErrNotValid. If the
 // node regains a session and still owns the process, Run is restarted immediately.
 //
+// After a crash, Run starts on its next node only when the session of the crashed node has
+// expired, because a firewall can make a running node look crashed. That takes about 3 s.
+//
 // A Run that exceeds StopTimeout is reported as abandoned. Within the same assignment,
 // the node does not start Run again until the abandoned Run has returned.
 //

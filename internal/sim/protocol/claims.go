@@ -75,14 +75,15 @@ func (o *oracle) checkSessionStart(p *proc, sent, before, until time.Time) {
 }
 
 // checkSessionEnded checks that a member's session has expired when a leader moves its shards. Former leaders are
-// ignored because they cannot change anything.
+// ignored because they cannot change anything. If a node was taken for crashed and may not have noticed, pledges keep it
+// from executing, which checkExecution verifies.
 func (o *oracle) checkSessionEnded(l *leadership, id member.NodeID) {
 	p := l.p
 	if id == "" || l.term < o.life(p.gen).term {
 		return
 	}
 	for _, q := range o.w.procs {
-		if q.self.ID == id && q.gen == p.gen && q.mayExecute() {
+		if q.self.ID == id && q.gen == p.gen && q.mayExecute() && (!q.takenForCrashed || o.w.punctual) {
 			o.violate("I6", "%s ends the session of %s, which is valid for %v more", p.self.ID, id, q.until.Sub(q.clock()))
 		}
 	}

@@ -96,7 +96,9 @@ func (a *attempt) run() {
 	a.p.do((*attemptServed)(a))
 }
 
-func (a *attemptServed) run() { a.p.serve(a.c.shard, command{a.c.id, a.c.read, (*attempt)(a)}, false) }
+func (a *attemptServed) run() {
+	a.p.serve(a.c.shard, command{id: a.c.id, read: a.c.read, caller: (*attempt)(a)}, false)
+}
 
 func (a *attempt) onReply(x answer) {
 	a.answer = x

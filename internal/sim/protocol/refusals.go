@@ -82,7 +82,11 @@ func (w *world) refuseFor(d time.Duration, paths [][2]int, idle bool) {
 			w.at(w.between(200*us, 10*ms), func() { b.exec(func() { b.onBroken(a.self) }) })
 		}
 	}
+	w.endRefusals(d, paths)
+}
 
+// endRefusals lets connections pass again after d.
+func (w *world) endRefusals(d time.Duration, paths [][2]int) {
 	w.at(d, func() {
 		if w.healed {
 			return
@@ -146,6 +150,8 @@ const (
 	RefusedLeaver = "the connections of a leaving member are refused"
 	RefusedJoiner = "the connections of a new node are refused"
 	RefusedInTurn = "the members refuse the leader one after the other"
+	// RefusedUnnoticed is a firewall that resets the connections of a node's peers, while the node itself sees only silence.
+	RefusedUnnoticed = "a member does not notice that its connections are refused"
 )
 
 // RefusedPaths is the script in which connections are refused on arbitrary paths.
@@ -197,6 +203,26 @@ func (w *world) refuseMember() {
 	p := w.victim()
 	w.punctual = true
 	w.survivesRefusals(p.h, w.drawDirection(), w.others(p))
+}
+
+func (w *world) refuseUnnoticed() {
+	w.refusals = misleading
+	w.at(w.draw(time.Second, 2*time.Second), func() { // pledges are exchanged by then
+		p, d := w.victim(), w.duration()
+		w.note("connections to %s are refused for %v, and its own packets are dropped", p.self.ID, d)
+		var refused, dropped [][2]int
+		for _, q := range w.others(p) {
+			refused, dropped = append(refused, [2]int{q.h.i, p.h.i}), append(dropped, [2]int{p.h.i, q.h.i})
+			p.lanes[q.h.i], q.lanes[p.h.i] = false, false
+			w.net.refusals[q.h.i][p.h.i]++
+			w.at(w.between(200*us, 10*ms), func() { q.exec(func() { q.onBroken(p.self) }) })
+		}
+
+		w.stats.Refusals++
+		w.cutFor(d, dropped)
+		w.endRefusals(d, refused)
+		w.mustOutlive(d, w.others(p))
+	})
 }
 
 // refuseInTurn separates the leader from one member after the other, within two seconds.

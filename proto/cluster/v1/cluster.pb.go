@@ -1740,8 +1740,10 @@ type LeaderReply struct {
 	ClusterId string `protobuf:"bytes,10,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	// lease_left_nanos is the remaining time of the lease on the claim.
 	LeaseLeftNanos uint64 `protobuf:"varint,12,opt,name=lease_left_nanos,json=leaseLeftNanos,proto3" json:"lease_left_nanos,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// overlap_nanos tells an accepted node how long a removed member may still have a session.
+	OverlapNanos  uint64 `protobuf:"varint,13,opt,name=overlap_nanos,json=overlapNanos,proto3" json:"overlap_nanos,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *LeaderReply) Reset() {
@@ -1847,6 +1849,13 @@ func (x *LeaderReply) GetClusterId() string {
 func (x *LeaderReply) GetLeaseLeftNanos() uint64 {
 	if x != nil {
 		return x.LeaseLeftNanos
+	}
+	return 0
+}
+
+func (x *LeaderReply) GetOverlapNanos() uint64 {
+	if x != nil {
+		return x.OverlapNanos
 	}
 	return 0
 }
@@ -2837,7 +2846,7 @@ const file_proto_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x06shards\x18\x02 \x03(\rR\x06shards\x12\x14\n" +
 	"\x05loads\x18\x03 \x03(\x02R\x05loads\x12\x19\n" +
 	"\bhas_rest\x18\x04 \x01(\bR\ahasRest\x12\x12\n" +
-	"\x04rest\x18\x05 \x01(\x02R\x04rest\"\xd3\x02\n" +
+	"\x04rest\x18\x05 \x01(\x02R\x04rest\"\xf8\x02\n" +
 	"\vLeaderReply\x12\x0e\n" +
 	"\x02ok\x18\x01 \x01(\bR\x02ok\x12\x18\n" +
 	"\arefusal\x18\x02 \x01(\tR\arefusal\x12\x14\n" +
@@ -2854,7 +2863,8 @@ const file_proto_cluster_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"cluster_id\x18\n" +
 	" \x01(\tR\tclusterId\x12(\n" +
-	"\x10lease_left_nanos\x18\f \x01(\x04R\x0eleaseLeftNanos\"\xca\x02\n" +
+	"\x10lease_left_nanos\x18\f \x01(\x04R\x0eleaseLeftNanos\x12#\n" +
+	"\roverlap_nanos\x18\r \x01(\x04R\foverlapNanos\"\xca\x02\n" +
 	"\vJoinRequest\x123\n" +
 	"\x06member\x18\x01 \x01(\v2\x1b.holdfast.cluster.v1.MemberR\x06member\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12J\n" +

@@ -70,7 +70,7 @@ func NewPledges(self member.NodeID, session time.Duration) *Pledges {
 // withDrift extends a duration that another node measures, so that it also holds if the clock rates differ.
 func withDrift(d time.Duration) time.Duration { return d + d/20 }
 
-// Give reports whether this member makes a pledge to a node, and if so records it. A member without a session makes
+// Give reports whether this member grants a pledge to a node, and if so records it. A member without a session grants
 // none, because it may have been removed, and would then not be asked to confirm a refusal.
 func (p *Pledges) Give(now time.Time, to member.NodeID, members []member.Member, hasSession bool) bool {
 	if !hasSession || p.hasReported(now, to) || !Knows(members, to) {

@@ -85,8 +85,8 @@ func TestStoreOperations(t *testing.T) {
 
 // costRoutes has the entity types and the routes for routeCosts.
 type costRoutes struct {
-	plain, scoped, erasable, open counter
-	waits, scopedWaits            *workflow.Type[int, int]
+	plain, erasable, open counter
+	waits                 *workflow.Type[int, int]
 	// anonymous is a Mux without a Caller.
 	anonymous *api.Mux
 }
@@ -98,8 +98,8 @@ func newCostRoutes() *costRoutes {
 		return costSignal.Receive(ctx, w, 24*time.Hour)
 	}
 	return &costRoutes{
-		plain: newCounter("plain"), scoped: newCounter("scoped"), erasable: newCounter("erasable").erasable(), open: newCounter("anonymous"),
-		waits: workflow.New("waits", receive), scopedWaits: workflow.New("scoped-waits", receive),
+		plain: newCounter("plain"), erasable: newCounter("erasable").erasable(), open: newCounter("anonymous"),
+		waits: workflow.New("waits", receive),
 	}
 }
 
@@ -108,10 +108,6 @@ func (c *costRoutes) handler(n *holdfast.Node) http.Handler {
 	api.Handle(c.anonymous, "POST /method/{id}", c.open.add)
 	m := quietMux(n)
 	m.Caller = byToken
-	scoped := m.WithOptions(api.Options{})
-	scoped.ScopedCommandIDs = true
-	api.Handle(scoped, "POST /scoped/method/{id}", c.scoped.add)
-	api.Webhook(scoped.Signed(secret), "POST /scoped/hook/{id}", c.scopedWaits, costSignal)
 	api.Webhook(m.Signed(secret), "POST /plain/hook/{id}", c.waits, costSignal)
 	for name, e := range map[string]counter{"plain": c.plain, "erasable": c.erasable} {
 		api.Handle(m, "POST /"+name+"/method/{id}", e.add)
@@ -143,8 +139,8 @@ func (c *costRoutes) handler(n *holdfast.Node) http.Handler {
 
 func routeCosts(t *testing.T) (table string) {
 	c := newCostRoutes()
-	entities := []sharding.Entity{c.plain, c.scoped, c.erasable, c.open, c.waits, c.scopedWaits}
-	c.waits.Shards, c.scopedWaits.Shards = 1, 1
+	entities := []sharding.Entity{c.plain, c.erasable, c.open, c.waits}
+	c.waits.Shards = 1
 	runMetered(t, entities, c.handler, func(m *meteredNode) {
 		keyed := func(caller, path, body string) func(string) {
 			return func(id string) { m.post(m.handler, path, body, as(caller, keyHeader, id)...) }
@@ -175,10 +171,9 @@ func routeCosts(t *testing.T) (table string) {
 		table = m.measure([]idiom{
 			{"`Handle` without a key", storeCost{0, 1, 1}, nil, func(string) { m.post(m.handler, "/plain/method/a", "1", as("anna")...) }},
 			{"`Handle` with a key, without `Caller`", storeCost{0, 1, 1}, nil, func(id string) { m.post(c.anonymous, "/method/a", "1", keyHeader, id) }},
-			{"`Handle` with a key, `Caller` and `ScopedCommandIDs`", storeCost{0, 1, 1}, nil, keyed("anna", "/scoped/method/a", "1")},
-			{"`Handle` with a key and `Caller`", storeCost{1, 2, 2}, nil, keyed("anna", "/plain/method/a", "1")},
-			{"The same with a tenant", storeCost{1, 2, 2}, nil, keyed("anna@north", "/plain/method/a", "1")},
-			{"The same for an erasable type", storeCost{1, 2, 2}, nil, keyed("anna", "/erasable/method/a", "1")},
+			{"`Handle` with a key and `Caller`", storeCost{0, 1, 1}, nil, keyed("anna", "/plain/method/a", "1")},
+			{"The same with a tenant", storeCost{0, 1, 1}, nil, keyed("anna@north", "/plain/method/a", "1")},
+			{"The same for an erasable type", storeCost{0, 1, 1}, nil, keyed("anna", "/erasable/method/a", "1")},
 			{"`HandleFunc` without a key, one command", storeCost{0, 1, 1}, nil, func(string) { m.post(m.handler, "/plain/one/a", "1", as("anna")...) }},
 			{"`HandleFunc` with a key, one command", storeCost{0, 4, 4}, nil, keyed("anna", "/plain/one/a", "1")},
 			{"The same for an erasable type", storeCost{0, 4, 4}, nil, keyed("anna", "/erasable/one/a", "1")},
@@ -190,8 +185,7 @@ func routeCosts(t *testing.T) (table string) {
 			{"`HandleFunc` with a key, two commands", storeCost{0, 6, 6}, nil, keyed("anna", "/plain/two/a", `"b"`)},
 			{"The same if one entity's ID is not in the request", storeCost{0, 6, 6}, nil, keyed("anna", "/plain/two/a", `"B"`)},
 			{"The same for an erasable type", storeCost{0, 6, 6}, nil, keyed("anna", "/erasable/two/a", `"B"`)},
-			{"Signed `Webhook` with `ScopedCommandIDs`", storeCost{0, 1, 1}, start(c.scopedWaits), hook("/scoped/hook/")},
-			{"Signed `Webhook`", storeCost{1, 3, 3}, start(c.waits), hook("/plain/hook/")},
+			{"Signed `Webhook`", storeCost{0, 1, 1}, start(c.waits), hook("/plain/hook/")},
 			{"Socket message without an ID, one command", storeCost{0, 1, 1}, nil, message("/plain/socket/a")},
 			{"Socket message with a `MessageID`, one command", storeCost{0, 4, 4}, nil, message("/plain/messages/a")},
 			{"The same for an erasable type", storeCost{0, 4, 4}, nil, message("/erasable/messages/a")},

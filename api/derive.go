@@ -139,7 +139,6 @@ func (m *Mux) current() *Mux {
 	inherit(&c.MaxBody, old.MaxBody, parent.MaxBody)
 	inherit(&c.Logger, old.Logger, parent.Logger)
 	inherit(&c.Origins, old.Origins, parent.Origins)
-	inherit(&c.ScopedCommandIDs, old.ScopedCommandIDs, parent.ScopedCommandIDs)
 	inheritFunc(&c.ID, old.ID, parent.ID)
 	inheritFunc(&c.User, old.User, parent.User)
 	inheritFunc(&c.Read, old.Read, parent.Read)

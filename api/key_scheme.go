@@ -1,31 +1,28 @@
 package api
 
 import (
-	"cmp"
 	"context"
-	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/internal/call/once"
 	"github.com/holdfast-go/holdfast/internal/call/requestlog"
+	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// A scheme is a way to derive the ID of a single command from its key.
+// Release 14 nodes: this file decides whether a key may have records without aliases, which need further lookups.
 //
-// The schemes ownedIDs and scopedIDs do not recognize each other's retries, but each of them is compatible with
-// transitional. Before a node uses one of the first two for an entity type, it therefore reserves the
-// current day for that scheme in the request log. If a recent day belongs to the other scheme, the node uses
-// transitional instead, and reserves nothing:
+// Such a node derives the ID of a single command by one of two schemes, which do not recognize each other's retries.
+// It first reserves the current day for its scheme in the request log. If one of the last days belongs to the other
+// scheme, it reserves nothing, and uses the scoped ID unless an earlier attempt has received the unscoped one.
 //
-//	day          1         2             3             4             5
-//	reserved     ownedIDs  ownedIDs      -             -             scopedIDs
-//	option off   ownedIDs  ownedIDs      (no such node is left)
-//	option on              transitional  transitional  transitional  scopedIDs
-//
-// The values are stored.
+// This release takes part as a node with scopedIDs. After a rollback, all nodes therefore continue with its IDs.
+
+// A scheme is a way to derive the ID of a single command from its key. The values are stored.
 type scheme string
 
 const (
@@ -33,174 +30,172 @@ const (
 	ownedIDs scheme = "owned"
 	// scopedIDs assigns a scoped ID to each owner, and needs no records.
 	scopedIDs scheme = "scoped"
-	// transitional assigns the unscoped ID to an owner only if an earlier attempt has received it.
-	transitional scheme = "transitional"
 )
 
-// lookBack is the number of earlier days whose commands may still be retried. It covers the stores' default retention
-// period, and allows another day for differences between clocks.
-const lookBack = 2
+const (
+	oneDay = 24 * time.Hour
+	// lookBack is the number of earlier days whose reservations prevent one for the other scheme.
+	lookBack = 2
+	// startRowPrefix is followed by the name of a cluster. The row has the time at which the cluster started to record
+	// aliases, or the zero time if it has always done so.
+	startRowPrefix = journal.Reserved + "keys/"
+)
+
+// legacy describes what earlier releases may have stored within the retention period.
+type legacy struct {
+	// unaliased is set if requests may have run without aliases.
+	unaliased bool
+	// owned is set if nodes may have used ownedIDs. It implies unaliased.
+	owned bool
+}
 
 // day is the number of days since the Unix epoch.
 type day int64
 
-func today() day { return day(time.Now().Unix() / (24 * 60 * 60)) }
+func today() day { return day(time.Now().Unix() / int64(oneDay/time.Second)) }
 
-// schemes caches the scheme of each entity type for a day.
+// schemes caches the calendar of each entity type for a day.
 type schemes struct {
-	types     once.TypeNamer
-	decisions sync.Map // schemeKey to *cachedScheme
+	calendars sync.Map // calendarKey to *cachedCalendar
 }
 
-type schemeKey struct {
+type calendarKey struct {
 	entityType string
-	wanted     scheme
+	reserves   bool
 }
 
-type cachedScheme struct {
-	// deciding is held while the request log is consulted.
-	deciding once.Lock
-	latest   atomic.Pointer[dailyScheme]
+type cachedCalendar struct {
+	// reading is held while the store is consulted.
+	reading once.Lock
+	latest  atomic.Pointer[calendar]
 }
 
-type dailyScheme struct {
-	day    day
-	scheme scheme
+// calendar is the knowledge of one day about an entity type.
+type calendar struct {
+	day day
+	// start is the content of the cluster's start row.
+	start time.Time
+	// owned is set if a day within the retention period is reserved for ownedIDs.
+	owned bool
 }
 
-func (c *cachedScheme) forDay(d day) (scheme, bool) {
-	if latest := c.latest.Load(); latest != nil && latest.day == d {
-		return latest.scheme, true
+// legacy returns what earlier releases may have stored for the key in an entity type. Only the first call of a day
+// uses the store.
+func (k *key) legacy(ctx context.Context, entityType string) (legacy, error) {
+	node := k.mux.node
+	c, err := k.mux.schemes.current(ctx, node, k.log, calendarKey{node.TypeName(entityType), k.mux.hasSenders()})
+	if err != nil {
+		return legacy{}, err
 	}
-	return "", false
+
+	// Release 14 always uses ownedIDs for a key with the prefix, without a reservation.
+	kept, retention := strings.HasPrefix(k.text, journal.KeepPrefix), retentionOf(node)
+	if kept {
+		retention = max(retention, journal.KeepFor)
+	}
+	recent := time.Since(c.start) < retention+oneDay // the additional day covers the update itself
+	return legacy{unaliased: recent || c.owned, owned: c.owned || (recent && kept)}, nil
 }
 
-// current returns either wanted or transitional. Only the first call of a day uses the store.
-func (s *schemes) current(ctx context.Context, log *requestlog.Log, entityType string, wanted scheme) (scheme, error) {
-	known, ok := s.decisions.Load(schemeKey{entityType, wanted})
+func retentionOf(node *holdfast.Node) time.Duration {
+	if store, ok := journal.As[interface{ Retention() time.Duration }](node.Journal()); ok {
+		return store.Retention()
+	}
+	return oneDay
+}
+
+// current returns today's calendar.
+func (s *schemes) current(ctx context.Context, node *holdfast.Node, log *requestlog.Log, of calendarKey) (*calendar, error) {
+	known, ok := s.calendars.Load(of)
 	if !ok {
-		known, _ = s.decisions.LoadOrStore(schemeKey{entityType, wanted}, &cachedScheme{deciding: once.NewLock()})
+		known, _ = s.calendars.LoadOrStore(of, &cachedCalendar{reading: once.NewLock()})
 	}
-	cached, _ := known.(*cachedScheme)
-	if decided, ok := cached.forDay(today()); ok {
-		return decided, nil
+	cached, _ := known.(*cachedCalendar)
+	if c := cached.latest.Load(); c != nil && c.day == today() {
+		return c, nil
 	}
 	if _, err := log.Admit(ctx); err != nil {
-		return "", err
+		return nil, err
 	}
 
 	select {
-	case cached.deciding <- struct{}{}:
-		defer cached.deciding.Unlock()
+	case cached.reading <- struct{}{}:
+		defer cached.reading.Unlock()
 	case <-ctx.Done():
-		return "", sharding.Errorf(sharding.Unavailable, "the idempotency key cannot be recorded: %w", ctx.Err())
+		return nil, notRecordedError(ctx.Err())
+	}
+	if c := cached.latest.Load(); c != nil && c.day == today() {
+		return c, nil
 	}
 
-	d := today()
-	if decided, ok := cached.forDay(d); ok {
-		return decided, nil
+	c := &calendar{day: today()}
+	var err error
+	if c.start, err = readStart(ctx, node, log); err != nil {
+		return nil, notRecordedError(err)
 	}
-	decided, err := calendar{log, s.types.TypeName(entityType), d}.decide(ctx, wanted)
-	if err == nil {
-		cached.latest.Store(&dailyScheme{d, decided})
+	days := int(min(retentionOf(node), journal.KeepFor)/oneDay) + 1
+	if c.owned, err = c.consult(ctx, log, of, max(days, lookBack)); err != nil {
+		return nil, err
 	}
-	return decided, err
+	cached.latest.Store(c)
+	return c, nil
 }
 
-// calendar has the daily records of an entity type.
-type calendar struct {
-	log        *requestlog.Log
-	entityType string
-	today      day
+// notRecordedError hides the cause from errors.Is, because a failure of the request log is not one of the command.
+func notRecordedError(cause error) error {
+	return sharding.Errorf(sharding.Unavailable, "the idempotency key cannot be recorded: %s", cause.Error())
 }
 
-// The kinds of daily records. Their value is a scheme.
-const (
-	// reservation is the scheme that may be used alongside transitional.
-	reservation = "scheme"
-	// transitionMark shows that a node has been waiting for scopedIDs.
-	transitionMark = "transition"
-)
-
-func (c calendar) name(kind string, daysAgo int) requestlog.Name {
-	return requestlog.Name{Keep: true}.Child(kind, c.entityType, int64(c.today)-int64(daysAgo))
-}
-
-// decide returns today's scheme.
-func (c calendar) decide(ctx context.Context, wanted scheme) (scheme, error) {
-	reserved, err := c.read(ctx, reservation)
+// readStart returns the content of the cluster's start row, which it creates if necessary.
+func readStart(ctx context.Context, node *holdfast.Node, log *requestlog.Log) (start time.Time, err error) {
+	name := startRowPrefix + node.ClusterName()
+	row, err := node.Journal().ReadClaim(ctx, name)
 	if err != nil {
-		return "", err
+		return start, err
 	}
-	claim := wanted
-	if wanted == scopedIDs && !hasAny(reserved) {
-		if claim, err = c.inheritedScheme(ctx); err != nil {
-			return "", err
+
+	if row.Version == 0 {
+		isNew, err := log.IsNew(ctx)
+		if err != nil {
+			return start, err
+		}
+		if !isNew {
+			start = time.Now().UTC()
+		}
+		if row, _, err = node.Journal().SwapClaim(ctx, name, 0, journal.Claim{Owner: start.Format(time.RFC3339)}); err != nil {
+			return start, err
 		}
 	}
+	return time.Parse(time.RFC3339, row.Owner)
+}
 
-	if !hasOther(reserved, claim) {
-		if reserved, err = c.reserve(ctx, reserved, claim); err != nil {
-			return "", err
+// consult reports whether today or one of the given number of earlier days is reserved for ownedIDs. If possible, it
+// reserves today and yesterday for scopedIDs. Two nodes whose clocks disagree about the date thus compete for one record.
+func (c *calendar) consult(ctx context.Context, log *requestlog.Log, of calendarKey, days int) (owned bool, err error) {
+	// anyOwned checks a range of days, counted backwards from today.
+	anyOwned := func(from, to int, reserve bool) (bool, error) {
+		var checks []func(context.Context) (bool, error)
+		for ago := from; ago <= to; ago++ {
+			name := requestlog.Name{Keep: true}.Child("scheme", of.entityType, int64(c.day)-int64(ago))
+			checks = append(checks, func(ctx context.Context) (_ bool, err error) {
+				var s scheme
+				if reserve {
+					s, err = requestlog.Put(ctx, log, name, scopedIDs)
+				} else {
+					s, _, err = requestlog.Get[scheme](ctx, log, name)
+				}
+				return s == ownedIDs, err
+			})
 		}
+		return anyOf(ctx, checks...)
 	}
 
-	if !hasOther(reserved, wanted) {
-		return wanted, nil
+	owned, err = anyOwned(0, lookBack, false)
+	if !owned && err == nil && of.reserves {
+		owned, err = anyOwned(0, 1, true)
 	}
-	if wanted == scopedIDs {
-		_, err = requestlog.Put(ctx, c.log, c.name(transitionMark, 0), transitional)
+	if owned || err != nil {
+		return owned, err
 	}
-	return transitional, err
-}
-
-// inheritedScheme returns the scheme that a node with the option must reserve if no recent day is reserved. Earlier
-// releases use ownedIDs without a reservation, so the node assumes that they have run until now, unless the log is
-// new or a transition has just finished.
-func (c calendar) inheritedScheme(ctx context.Context) (scheme, error) {
-	present, err := c.read(ctx, transitionMark)
-	if err != nil || hasAny(present) {
-		return scopedIDs, err
-	}
-	isNew, err := c.log.IsNew(ctx)
-	if isNew {
-		return scopedIDs, nil
-	}
-	return ownedIDs, err
-}
-
-// read returns the records of today and the recent days, with "" for a missing one.
-func (c calendar) read(ctx context.Context, kind string) ([]scheme, error) {
-	return forDays(lookBack+1, func(daysAgo int) (scheme, error) {
-		s, _, err := requestlog.Get[scheme](ctx, c.log, c.name(kind, daysAgo))
-		return s, err
-	})
-}
-
-// reserve tries to reserve today and yesterday, and returns their schemes. known is the result of read. Two nodes
-// whose clocks disagree about the date still compete for one record.
-func (c calendar) reserve(ctx context.Context, known []scheme, s scheme) ([]scheme, error) {
-	return forDays(2, func(daysAgo int) (scheme, error) {
-		if known[daysAgo] != "" {
-			return known[daysAgo], nil
-		}
-		return requestlog.Put(ctx, c.log, c.name(reservation, daysAgo), s)
-	})
-}
-
-// forDays calls f concurrently for the latest n days.
-func forDays(n int, f func(daysAgo int) (scheme, error)) ([]scheme, error) {
-	results, errs := make([]scheme, n), make([]error, n)
-	var all sync.WaitGroup
-	for i := range n {
-		all.Go(func() { results[i], errs[i] = f(i) })
-	}
-	all.Wait()
-	return results, cmp.Or(errs...)
-}
-
-func hasAny(records []scheme) bool { return hasOther(records, "") }
-
-func hasOther(records []scheme, s scheme) bool {
-	return slices.ContainsFunc(records, func(r scheme) bool { return r != "" && r != s })
+	return anyOwned(lookBack+1, days, false)
 }

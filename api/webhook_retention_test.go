@@ -17,7 +17,7 @@ import (
 	"github.com/holdfast-go/holdfast/workflow"
 )
 
-// A message that is resent after three days counts again, unless the store's retention period is longer.
+// A message that is resent after three days counts once, whatever the store's retention period is.
 func TestWebhookResentAfterDays(t *testing.T) {
 	const day = 24 * time.Hour
 	debts := workflow.New("debt", func(ctx context.Context, w *workflow.Run, _ struct{}) (sum int, err error) {
@@ -29,10 +29,9 @@ func TestWebhookResentAfterDays(t *testing.T) {
 
 	for _, tt := range []struct {
 		retention time.Duration
-		scoped    bool
 		want      int
-	}{{day, false, 221}, {7 * day, false, 121}, {7 * day, true, 121}} {
-		t.Run(fmt.Sprint(tt.retention, tt.scoped), func(t *testing.T) {
+	}{{day, 121}, {7 * day, 121}} {
+		t.Run(fmt.Sprint(tt.retention), func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "journal.db")
 			// The days pass before the second cluster starts, because an idle store is much cheaper to simulate.
 			for _, after := range []time.Duration{0, 76 * time.Hour} {
@@ -51,7 +50,6 @@ func TestWebhookResentAfterDays(t *testing.T) {
 				}
 				holdfasttest.Run(t, cfg, func(c *holdfasttest.Cluster) {
 					m := quietMux(c.Node(0))
-					m.ScopedCommandIDs = tt.scoped
 					api.Webhook(m.Signed(secret), "POST /payments/{id}", debts, payment)
 					deliver := func(id string, cents int) {
 						q := request{"POST", "/payments/1", asJSON, fmt.Sprintf(`{"cents":%d}`, cents), 204, ""}

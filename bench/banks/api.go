@@ -2,7 +2,6 @@ package main
 
 import (
 	"net/http"
-	"reflect"
 
 	"github.com/holdfast-go/holdfast/api"
 )
@@ -12,10 +11,6 @@ import (
 func (e *entities) routes() http.Handler {
 	m := api.New(e.node)
 	m.Caller = func(r *http.Request) (api.Caller, error) { return api.Caller{User: api.BearerToken(r)}, nil }
-	// The benchmarks also build this program with a baseline, which may not have the field.
-	if scoped := reflect.ValueOf(m).Elem().FieldByName("ScopedCommandIDs"); scoped.IsValid() {
-		scoped.SetBool(!e.options.ownedIDs)
-	}
 	api.Handle(m, "GET /accounts/{id}", e.balance)
 	api.Handle(m, "POST /accounts/{id}/deposit", e.deposit)
 	return m

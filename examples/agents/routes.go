@@ -26,7 +26,6 @@ var page string
 func routes(n *holdfast.Node) http.Handler {
 	m := api.New(n)
 	m.Caller, m.Security = authenticate, api.Security{Scheme: "Bearer"}
-	m.ScopedCommandIDs = true
 	m.Status(http.StatusPaymentRequired, errNoCredits)
 	m.Status(http.StatusGone, errErased)
 	m.Public().HandleFunc("GET /{$}", func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, page) })

@@ -20,7 +20,6 @@ var page []byte
 func routes(n *holdfast.Node) http.Handler {
 	m := api.New(n)
 	m.Caller = authenticate(false)
-	m.ScopedCommandIDs = true
 	m.Status(http.StatusNotFound, errNoOrder)
 	own, staff := m.With(func(next http.Handler) http.Handler { return withRateLimit(n, next) }), m.WithOptions(api.Options{})
 	own.ID = func(r *http.Request) (string, error) { return ownID(api.CallerOf(r.Context()), r.PathValue("id")), nil }

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -77,37 +78,81 @@ func (c *tillClients) retry(nodes []*node, want func(tillRequest) string) {
 	}
 }
 
-// A request runs once for each user during an update from the latest release and its rollback, on nodes with and without
-// ScopedCommandIDs. An erasure on either release reaches the responses that share a secret.
+// A request runs once for each user during an update from the latest release and its rollback, whichever scheme of command IDs
+// that release uses. An erasure on either release reaches the responses that share a secret.
 func TestCommandIDsSideBySide(t *testing.T) {
 	now, before := serviceOf(t, root, "tills"), serviceOf(t, latest(t).checkout(t), "tills")
-	store := "--store=sqlite://" + filepath.Join(t.TempDir(), "journal.db")
-	join := func(through *node, program string, flags ...string) *node {
-		return serve(t, program, append(flags, store, "--no-new-cluster-enabled", "--contact-points="+through.management)...)
-	}
-	c := &tillClients{t: t}
-	older := serve(t, before, store)
-	c.use(older)
-	scoped := join(older, now, "--scoped")
-	c.use(older, scoped)
-	plain := join(older, now)
-	c.use(older, scoped, plain)
-	older.stop(t)
-	c.use(scoped, plain)
-	older = join(scoped, before)
-	plain.stop(t)
-	c.use(scoped, older)
+	for name, flags := range map[string][]string{"owned": nil, "scoped": {"--scoped"}} {
+		t.Run(name, func(t *testing.T) {
+			flags := append(flags, "--store=sqlite://"+filepath.Join(t.TempDir(), "journal.db"))
+			join := func(through *node, program string) *node {
+				return serve(t, program, append(flags, "--no-new-cluster-enabled", "--contact-points="+through.management)...)
+			}
+			c := &tillClients{t: t}
+			older := serve(t, before, flags...)
+			c.use(older)
+			newer := join(older, now)
+			c.use(older, newer)
+			older.stop(t)
+			c.use(newer)
+			older = join(newer, before)
+			c.use(newer, older)
 
-	for till := range c.sums {
-		if got := (tillRequest{path: fmt.Sprint("/erase/", till), user: "anna", key: "erase"}).send(t, older, "{}"); got != "200 0 " {
-			t.Fatalf("erasing till %d: got %s", till, got)
+			for till := range c.sums {
+				if got := (tillRequest{path: fmt.Sprint("/erase/", till), user: "anna", key: "erase"}).send(t, older, "{}"); got != "200 0 " {
+					t.Fatalf("erasing till %d: got %s", till, got)
+				}
+			}
+
+			c.retry([]*node{newer, older}, func(tillRequest) string { return "410 " })
+			c = &tillClients{t: t, keys: c.keys}
+			c.use(newer, older)
+			newer.stop(t)
+			c.use(older)
+			older.stop(t)
+		})
+	}
+}
+
+// The latest release recognizes the retries of a store that this release has started, although no transition has prepared for it.
+func TestCommandIDsAfterRollback(t *testing.T) {
+	now, before := serviceOf(t, root, "tills"), serviceOf(t, latest(t).checkout(t), "tills")
+	for name, flags := range map[string][]string{"owned": nil, "scoped": {"--scoped"}} {
+		t.Run(name, func(t *testing.T) {
+			flags := append(flags, "--store=sqlite://"+filepath.Join(t.TempDir(), "journal.db"))
+			c := &tillClients{t: t}
+			newer := serve(t, now, flags...)
+			c.use(newer)
+			newer.stop(t)
+			older := serve(t, before, flags...)
+			c.use(older)
+			older.stop(t)
+		})
+	}
+}
+
+// A retry is refused if the update from the latest release also changes the kind of its route.
+func TestRouteChangesWithUpdate(t *testing.T) {
+	now, before := serviceOf(t, root, "tills"), serviceOf(t, latest(t).checkout(t), "tills")
+	for _, scheme := range [][]string{nil, {"--scoped"}} {
+		for _, kinds := range [][2][]string{{nil, {"--swapped"}}, {{"--swapped"}, nil}} {
+			flags := append(scheme, "--store=sqlite://"+filepath.Join(t.TempDir(), "journal.db"))
+			want := func(n *node, user, key, response string) {
+				t.Helper()
+				if got := (tillRequest{path: "/changing/a", user: user, key: key}).send(t, n, "1"); !strings.HasPrefix(got, response) {
+					t.Errorf("%v, %v: key %s of %s: got %s, want %s", scheme, kinds, key, user, got, response)
+				}
+			}
+			older := serve(t, before, slices.Concat(flags, kinds[0])...)
+			want(older, "anna", "k", "200 1 ")
+			want(older, "ben", "k", "200 2 ")
+			older.stop(t)
+
+			newer := serve(t, now, slices.Concat(flags, kinds[1])...)
+			want(newer, "anna", "k", "409 ")
+			want(newer, "ben", "k", "409 ")
+			want(newer, "carl", "k", "200 3 ")
+			newer.stop(t)
 		}
 	}
-
-	c.retry([]*node{scoped, older}, func(tillRequest) string { return "410 " })
-	c = &tillClients{t: t, keys: c.keys}
-	c.use(scoped, older)
-	scoped.stop(t)
-	c.use(older)
-	older.stop(t)
 }

@@ -42,11 +42,7 @@ func (l *Log) OpenBox(ctx context.Context, name Name, keyrings []erasure.Keyring
 	if err != nil {
 		return nil, err
 	}
-	var entry journal.Command
-	err = l.retry(ctx, func(ctx context.Context) (err error) {
-		entry, _, err = l.store.Command(ctx, p.stream, p.id)
-		return err
-	})
+	entry, _, err := l.Command(ctx, p.stream, p.id)
 	if err != nil {
 		return nil, err
 	}

@@ -7,6 +7,7 @@ import (
 	"crypto/rand"
 	"fmt"
 	"net/http"
+	"reflect"
 
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/api"
@@ -17,20 +18,30 @@ import (
 
 func main() {
 	var flags struct {
-		Scoped bool `arg:"--scoped" help:"Set ScopedCommandIDs."`
+		Scoped  bool `arg:"--scoped" help:"Use the other scheme of command IDs in release 14."`
+		Swapped bool `arg:"--swapped" help:"Serve /changing with a function."`
 	}
 	tills := persistence.NewType("till", func(sum, cents int) int { return sum + cents })
 	tills.Shards = 8
 	total := func(sum int) int { return sum }
 	add := persistence.Handle(tills, "add", func(_, cents int) ([]int, error) { return []int{cents}, nil }, total)
+	tip := persistence.Handle(tills, "tip", func(_, cents int) ([]int, error) { return []int{cents}, nil }, total)
 	erase := persistence.Erase(tills, "erase", func(int, struct{}) ([]int, error) { return nil, nil }, total)
 	routes := func(n *holdfast.Node) http.Handler {
 		m := api.New(n)
 		m.Caller = func(r *http.Request) (api.Caller, error) {
 			return api.Caller{Tenant: "shop", User: api.BearerToken(r)}, nil
 		}
-		m.ScopedCommandIDs = flags.Scoped
+		// Release 14 nodes: only they have this field.
+		if scoped := reflect.ValueOf(m).Elem().FieldByName("ScopedCommandIDs"); scoped.IsValid() {
+			scoped.SetBool(flags.Scoped)
+		}
 		api.Handle(m, "POST /method/{id}", add)
+		if flags.Swapped {
+			api.HandleFunc(m, "POST /changing/{id}", tip.Ask)
+		} else {
+			api.Handle(m, "POST /changing/{id}", tip)
+		}
 		api.Handle(m, "POST /erase/{id}", erase)
 		// The response differs each time the function runs.
 		api.HandleFunc(m, "POST /function/{id}", func(ctx context.Context, r sharding.Router, id string, cents int) (string, error) {

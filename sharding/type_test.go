@@ -68,14 +68,14 @@ func TestPlainEntityRunsACommandIDOnceAndRefusesItsReuse(t *testing.T) {
 	if _, err := call("k", 6); sharding.CodeOf(err) != sharding.CommandReused {
 		t.Errorf("got %v, want %s", err, sharding.CommandReused)
 	}
-	for i := range 128 {
+	for i := range 128 + 1024 {
 		if _, err := call(fmt.Sprint(i), 0); err != nil {
 			t.Fatal(err)
 		}
 	}
 
 	if got, err := call("k", 5); err != nil || got != 10 {
-		t.Errorf("got %v, %v after 128 other ids, want the id forgotten and 10", got, err)
+		t.Errorf("got %v, %v after 1,152 other ids, want the id forgotten and 10", got, err)
 	}
 }
 

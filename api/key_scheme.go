@@ -79,8 +79,8 @@ type calendar struct {
 	owned bool
 }
 
-// legacy returns what earlier releases may have stored for the key in an entity type. Only the first call of a day
-// uses the store.
+// legacy describes the records that earlier releases may have stored for the key in an entity type. Only the first
+// call of a day uses the store.
 func (k *key) legacy(ctx context.Context, entityType string) (legacy, error) {
 	node := k.mux.node
 	c, err := k.mux.schemes.current(ctx, node, k.log, calendarKey{node.TypeName(entityType), k.mux.hasSenders()})

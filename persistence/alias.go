@@ -11,7 +11,7 @@ import (
 // errAliasTaken reports that a command has not run because its alias exists; see once.Alias.
 var errAliasTaken = sharding.Reject(once.AliasTaken)
 
-// aliasRecord returns the record of the entity's alias in a call, or nil if it has none. hash is that of the command.
+// aliasRecord returns the record of the entity's alias in a call, or nil if it has none. hash is the command's.
 func (e *entity) aliasRecord(aliases once.Aliases, hash [16]byte, rejected bool) *journal.Command {
 	alias, ok := aliases.Find(e.typ.name, e.activation.ID)
 	if !ok || (rejected && alias.Note == "") {
@@ -20,7 +20,7 @@ func (e *entity) aliasRecord(aliases once.Aliases, hash [16]byte, rejected bool)
 	return &journal.Command{ID: alias.ID, Hash: hash, Reply: alias.Record()}
 }
 
-// stepAlias returns the record of the entity's alias in a transaction, or nil. steps are those of the entity.
+// stepAlias returns the record of the entity's alias in a transaction, or nil. steps are the entity's own.
 func (e *entity) stepAlias(t *transaction, steps []step) *journal.Command {
 	if t.Aliases == "" {
 		return nil

@@ -37,7 +37,7 @@ type outcome struct {
 	hash   [32]byte
 	reply  any
 	err    error
-	// unread is a reply that only another version of the program can read; err says so.
+	// unread is a reply that only another version of the program can read; err reports that.
 	unread []byte
 	// added is when the command has run, or has arrived with the state.
 	added time.Time

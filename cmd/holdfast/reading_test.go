@@ -31,6 +31,7 @@ func checkReading(t *testing.T, store string, empty bool, contents func() string
 		"journal inspect STORE --until 2020-01-01 --type account":             "No entities found",
 		"journal inspect STORE --type account --id tenant-a/alice":            "recorded at",
 		"state at STORE --type account --id tenant-a/alice --time 2100-01-01": "posted",
+		"journal retention STORE":                                             "no period is recorded",
 		"journal export STORE --force":                                        "exported",
 		"journal copy STORE sqlite://DIR/copy.db --force":                     "copied",
 	}

@@ -68,6 +68,16 @@ func (t *target) setVoters(ctx context.Context, names, voters []string) error {
 // storeRows stores those rows that hold the owner of an entity type, or that carriedRows returns.
 func (t *target) storeRows(ctx context.Context, rows []Cluster) error {
 	for _, row := range rows {
+		if row.Name == mark.RetentionRow { // the target may already have a longer period
+			period, err := mark.ParseRetention(journal.Claim{Owner: row.Owner})
+			if err == nil {
+				_, err = mark.RaiseRetention(ctx, t.s, period)
+			}
+			if err != nil {
+				return fmt.Errorf("archive: retention period: %w", err)
+			}
+			continue
+		}
 		if slices.Contains(mark.Carried(), row.Name) || shapes.IsRow(row.Name) || builds.IsRow(row.Name) || strings.HasPrefix(row.Name, mark.TenantsPrefix) {
 			if err := updateRow(ctx, t.s, row.Name, func(journal.Claim) journal.Claim { return journal.Claim{Owner: row.Owner} }); err != nil {
 				return err

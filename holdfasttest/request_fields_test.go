@@ -255,6 +255,24 @@ func TestFieldsOfNewerClient(t *testing.T) {
 		})
 	}
 
+	// All members have the same build, and a transaction would pull the shards if its steps were returned.
+	t.Run("no update", func(t *testing.T) {
+		b, _ := protobufReleases()
+		b.accounts.Role = ""
+		Run(t, Config{Runs: 1, Entities: []sharding.Entity{b.accounts}}, func(c *Cluster) {
+			time.Sleep(20 * time.Second) // until the shards are balanced
+			before := len(c.Node(0).Loads())
+			for i := range 20 {
+				if err := b.calls(fromNewerClient(wrapperspb.Int64(3), 1))["transaction"](c.Context(), c.Node(0), fmt.Sprint(i+1)); err != nil {
+					c.Fatal(err)
+				}
+			}
+			if after := len(c.Node(0).Loads()); after != before {
+				c.Errorf("the caller has %d shards, want %d as before", after, before)
+			}
+		})
+	})
+
 	// The owner's message has other fields than the caller's, so it checks the request.
 	t.Run("two schemas", func(t *testing.T) {
 		old, next := protobufReleases()

@@ -53,7 +53,14 @@ func (r *Regions) claimFields(m *MethodDef, raw []byte, request any) skew.Claim 
 func (r *Regions) claimStepFields(t *Transaction, first any) {
 	if steps, ok := first.(skew.Steps); ok {
 		steps.SetClaims(func(i int, raw []byte) skew.Claim {
-			return r.claimFields(t.Steps[i].Method, raw, t.Steps[i].Request)
+			step := t.Steps[i]
+			if step.Method.message == nil {
+				return r.claimFields(step.Method, raw, step.Request)
+			}
+
+			// The owner of a step always checks a message, so the fields of a newer client must be listed.
+			q := step.Method.programRequest(raw, step.Request)
+			return q.Claim()
 		})
 	}
 }

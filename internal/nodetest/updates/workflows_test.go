@@ -127,3 +127,22 @@ func TestRemovedFieldOfInput(t *testing.T) {
 		}
 	})
 }
+
+// An old owner runs a workflow whose new fields are not set.
+func TestUnsetFieldsOfInput(t *testing.T) {
+	type datedOrder struct {
+		Cents int
+		Due   time.Time
+	}
+	old, next := newCheckouts(plainOrder.price), newCheckouts(func(o datedOrder) int { return o.Cents })
+	run(t, old, func(c *holdfasttest.Cluster) {
+		c.Replace(0, next)
+		for _, id := range strings.Fields("a b c d") {
+			check(c, next.Start(c.Context(), c.Node(0), id, datedOrder{Cents: 50}))
+			check(c, workflow.Signal[datedOrder]("order").Send(c.Context(), c.Node(0), next, id, datedOrder{Cents: 50}))
+			if got := result(c, next, id); got != 100 {
+				c.Errorf("workflow %s: got %d, want 100", id, got)
+			}
+		}
+	})
+}

@@ -87,7 +87,7 @@ func (n *Node) CoordinatedShutdown() *cs.Shutdown { return n.shutdown }
 
 // Shutdown stops the node and blocks until it has stopped. If
 // Config.Shutdown.Deadline passes or ctx is done, the remaining phases are
-// skipped. A ctx that was canceled before the call, such as that of a signal, does
+// skipped. A ctx that was canceled before the call, for example by a signal, does
 // not shorten the shutdown.
 //
 // While another voter is silent, the node waits to hand over its own vote, unless the

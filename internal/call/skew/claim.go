@@ -19,7 +19,7 @@ type Claim string
 // maxClaim is the maximum length of a Claim in bytes. A request with more exceptions gets the empty Claim.
 const maxClaim = 512
 
-// ClaimFor returns the Claim that covers all fields of a message. It contains a digest of the message's fields in place of
+// ClaimFor returns the Claim that covers all fields of a message. It contains a digest of the message's fields instead of
 // an exception, so an owner that computes the same Claim knows all fields, and need not check the request.
 func ClaimFor(message codec.Descriptor) Claim {
 	return Claim("* =" + strconv.FormatUint(codec.FieldsDigest(message), 36))

@@ -95,7 +95,7 @@ func acceptsWireType(f protoreflect.FieldDescriptor, typ protowire.Type) bool {
 	return typ == protowire.VarintType || packed
 }
 
-// FieldsDigest returns a hash of the numbers and kinds of a message's fields, including those of nested messages.
+// FieldsDigest returns a hash of the numbers and kinds of the fields in a message and its nested messages.
 func FieldsDigest(message Descriptor) uint64 {
 	h, seen := fnv.New64a(), map[Descriptor]int{nil: 0}
 	var write func(m Descriptor)

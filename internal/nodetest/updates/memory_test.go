@@ -91,7 +91,7 @@ func (l *lockedLog) Write(b []byte) (int, error) {
 	return l.text.Write(b)
 }
 
-// A type whose state stays behind starts, and says why, unless that is the program's choice.
+// A type whose state stays behind starts, and logs the cause, unless that is the program's choice.
 func TestStateThatCannotMove(t *testing.T) {
 	type (
 		waiting struct{ Inner struct{ Wake chan int } }

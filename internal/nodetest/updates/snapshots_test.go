@@ -53,7 +53,7 @@ func newMeters(faultyFrom int) *meters {
 	return m
 }
 
-// fill gives an entity a snapshot, and a total of five times units.
+// fill stores five readings, which is enough for a snapshot.
 func (m *meters) fill(c *holdfasttest.Cluster, id string, units int) {
 	c.Helper()
 	ask(c, 0, m.add, id, []int{units, units, units, units, units})

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -245,6 +246,21 @@ func TestBuildTagsRemoveDependencies(t *testing.T) {
 			if got := strings.Contains(string(out), module); got != (other != tag) {
 				t.Errorf("with %s: depends on %s is %v", tag, module, got)
 			}
+		}
+	}
+}
+
+func TestBackgroundErrorOmitsPathOfURL(t *testing.T) {
+	var log strings.Builder
+	p := shop()
+	p.Config.Logger = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelError}))
+	p.Background = func(context.Context, *holdfast.Node) error {
+		return &url.Error{Op: "Post", URL: "https://chat.test/SECRET", Err: errors.New("no route")}
+	}
+	_, stderr := serve(t.Context(), t, p, "--journal=memory")
+	for _, text := range []string{stderr, log.String()} {
+		if strings.Contains(text, "SECRET") || !strings.Contains(text, "chat.test") {
+			t.Errorf("got %q, want only the host of the URL", text)
 		}
 	}
 }

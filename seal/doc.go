@@ -39,6 +39,9 @@
 // days. Backups of other stores can be kept indefinitely. Anyone who can read both the key store
 // and a store with sealed values can read all of those values.
 //
+// A sealed value has no version, so [Open] reads a renamed field as zero. Keep the JSON
+// names of the fields in sealed types.
+//
 // Entities cannot search, sort or validate sealed values, and views store them
 // sealed. A sealed value reveals its owner's id, its length, and whether it equals
 // another value of the same person. A 15-byte value takes about 100 bytes when

@@ -14,6 +14,7 @@ import (
 	"github.com/holdfast-go/holdfast/internal/record/shapes"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal"
+	"github.com/holdfast-go/holdfast/persistence/projection"
 	"github.com/holdfast-go/holdfast/sharding"
 	"github.com/holdfast-go/holdfast/workflow"
 )
@@ -105,6 +106,35 @@ func (s *service) use(w *world, round int) func(context.Context, *holdfast.Node)
 			w.Errorf("the reaction has handled %s deposits, want %d", got, round)
 		}
 	}
+}
+
+// A reaction may replace an unrelated one after a confirmation, which also covers restarts and a rollback. Adding or
+// removing one needs none.
+func TestReplacedReaction(t *testing.T) {
+	inWorld(t, func(w *world) {
+		orders := persistence.NewType("order", func(n, _ int) int { return n })
+		persistence.Query(orders, "read", func(n int, _ struct{}) (int, error) { return n, nil })
+		with := func(names ...string) holdfast.Config {
+			cfg := release(orders)
+			for _, name := range names {
+				cfg.Entities = append(cfg.Entities, projection.React(name, orders, projection.FromNow(),
+					func(context.Context, sharding.Router, projection.Envelope[int]) error { return nil }))
+			}
+			return cfg
+		}
+
+		w.deploy(with("mail"), nil)
+		cfg := with("invoice")
+		_, confirmation, refused := strings.Cut(fmt.Sprint(w.try(cfg, nil)), "HOLDFAST_ACCEPT_CHANGES=")
+		if !refused {
+			w.Fatal("the node has started without a confirmation")
+		}
+
+		cfg.AcceptChanges = []string{confirmation}
+		for _, next := range []holdfast.Config{cfg, with("invoice"), with("mail"), with("mail", "audit"), with("audit")} {
+			w.deploy(next, nil)
+		}
+	})
 }
 
 // A confirmation is needed once, and also applies to recent data, to other readers and to a rollback.

@@ -52,6 +52,8 @@ var changes = []struct {
 	{"due time", func(s *service) { s.leases = newLeases[renamedLease]("expire", 4) }, "lease/state:Expires=ExpiresAt", "lease/renamed/state.Expires"},
 	{"input's field", func(s *service) { s.payouts = newPayouts[renamed, money](payout()) }, "payout/input:amount=sum", "payout/workflow/function"},
 	{"input's field with omitempty", func(s *service) { s.payouts = newPayouts[renamedOmitted, money](payout()) }, "payout/input:amount=sum", "payout/workflow/function"},
+	{"reaction renamed", func(s *service) { s.reaction = "loyalty" }, "shop%23jobs/reaction:rewards=loyalty", "rewards/undeclared/reaction"},
+	{"schedule renamed", func(s *service) { s.schedule = "closing" }, "shop%23jobs/schedule:yearly=closing", "yearly/undeclared/schedule"},
 
 	// Only CheckStore finds these.
 	{"result's field", func(s *service) { s.payouts = newPayouts[money, renamed](payout()) }, "", "payout/workflow/step-"},
@@ -65,8 +67,6 @@ var changes = []struct {
 	{"step renamed", payoutsWith(func(o *payoutOptions) { o.steps = []string{"screen", "price"} }), "", "payout/workflow/step-"},
 	{"steps reordered", payoutsWith(func(o *payoutOptions) { o.steps = []string{"quote", "screen"} }), "", "payout/workflow/step-"},
 	{"step added", payoutsWith(func(o *payoutOptions) { o.steps = []string{"screen", "quote", "limit"} }), "", "payout/workflow/step-"},
-	{"reaction renamed", func(s *service) { s.reaction = "loyalty" }, "", "rewards/undeclared/reaction"},
-	{"schedule renamed", func(s *service) { s.schedule = "closing" }, "", "yearly/undeclared/schedule"},
 
 	// Stored data does not reveal these, nor a changed handler of a view.
 	{"state's unit", func(s *service) { s.wallets = newWallets[inCents]("wallet") }, "", ""},
@@ -111,10 +111,6 @@ func TestChanges(t *testing.T) {
 			err := w.try(s.config(), nil)
 			if (err == nil) != (c.startup == "") || (err != nil && !strings.HasSuffix(err.Error(), "HOLDFAST_ACCEPT_CHANGES="+c.startup)) {
 				w.Errorf("%s: Start returned %v, want the confirmation %q", c.name, err, c.startup)
-			}
-			job := s.reaction != "rewards" || s.schedule != "yearly"
-			if warned := strings.Contains(w.log.String(), "a reaction or schedule may have been renamed"); warned != job {
-				w.Errorf("%s: got the warnings %q, want one about a renamed job: %t", c.name, &w.log, job)
 			}
 		}
 	})

@@ -5,7 +5,6 @@ import (
 	"log/slog"
 	"testing"
 
-	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/cmd/demo-bank/internal/bank"
 	"github.com/holdfast-go/holdfast/cmd/demo-bank/internal/legacy"
 	"github.com/holdfast-go/holdfast/holdfasttest"
@@ -14,8 +13,8 @@ import (
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
-// A node without StrictTenants passes the escaped tenant to workflows and sagas. Strict nodes must finish them.
-func TestRemittanceFromLenientNode(t *testing.T) {
+// Workflows and sagas get the escaped name of their tenant, and must finish with it.
+func TestRemittanceOfEscapedTenant(t *testing.T) {
 	slowtest.Skip(t)
 	const rounds = 6
 	accounts := bank.NewAccounts()
@@ -28,7 +27,6 @@ func TestRemittanceFromLenientNode(t *testing.T) {
 
 	holdfasttest.Run(t, holdfasttest.Config{
 		Runs: 1, Seed: 1, Entities: append(r.Entities(), accounts.Type),
-		Configure: func(node int, c *holdfast.Config) { c.StrictTenants = node > 0 },
 	}, func(c *holdfasttest.Cluster) {
 		ledger.Router = c.Node(0)
 		for _, name := range []string{"plain", "100%"} {

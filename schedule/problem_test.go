@@ -52,7 +52,9 @@ func TestScheduleAfterWrongClock(t *testing.T) {
 		seed++ // so that the node gets a new ID
 		holdfasttest.Run(t, holdfasttest.Config{
 			Runs: 1, Seed: seed, Nodes: 1, Entities: []sharding.Entity{job},
-			Configure: func(_ int, c *holdfast.Config) { c.Journal = store },
+			Configure: func(_ int, c *holdfast.Config) {
+				c.Journal, c.AcceptChanges = store, []string{"test%23jobs/schedule:job=job-2"}
+			},
 			Setup: func(context.Context, *holdfasttest.Env) error { // every virtual clock starts at the same time
 				time.Sleep(ahead)
 				return nil

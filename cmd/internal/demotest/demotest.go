@@ -100,7 +100,7 @@ func Start(t *testing.T, p app.Program, nodes int, data string, flags ...string)
 	t.Helper()
 	d := &Dev{Base: FreeBase(t, nodes), Out: NewOutput(), Done: make(chan error, 1)}
 	var ctx context.Context
-	ctx, d.Stop = context.WithCancel(t.Context())
+	ctx, d.Stop = context.WithCancel(context.WithoutCancel(t.Context())) // later cleanups, such as closing a browser, run first
 	kill, ended := make(chan struct{}), make(chan struct{})
 	args := append([]string{"dev", "--nodes", strconv.Itoa(nodes), "--base-port", strconv.Itoa(d.Base), "--data", data, "--replace-after=300ms"}, flags...)
 	go func() {

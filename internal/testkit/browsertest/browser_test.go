@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-func page(t *testing.T, html string) string {
+func serve(t *testing.T, html string) string {
 	t.Helper()
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, _ *http.Request) {
@@ -57,7 +57,7 @@ func TestPageErrorsAreFound(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			tab := browser.Tab(t)
-			tab.Open(page(t, c.html))
+			tab.Open(serve(t, c.html))
 			if c.want == "" {
 				return // the end of the test looks
 			}
@@ -86,7 +86,7 @@ func TestPageErrorsAreFound(t *testing.T) {
 
 func TestTabsShareNothing(t *testing.T) {
 	browser := Start(t)
-	url := page(t, `<main><h1>Names</h1><label>Name <input id="name"></label><p id="said"></p></main>
+	url := serve(t, `<main><h1>Names</h1><label>Name <input id="name"></label><p id="said"></p></main>
 		<script>document.querySelector("#name").onkeydown = (e) => { if (e.key === "Enter") document.querySelector("#said").textContent = e.target.value }</script>`)
 	anna, ben := browser.Tab(t), browser.Tab(t)
 	anna.Open(url)
@@ -119,7 +119,7 @@ func TestTabsShareNothing(t *testing.T) {
 
 func TestTimeoutReportsPageContent(t *testing.T) {
 	tab := Start(t).Tab(t)
-	tab.Open(page(t, `<p>good morning</p>`))
+	tab.Open(serve(t, `<p>good morning</p>`))
 	watch := &observed{TB: t}
 	tab.tb, tab.time = watch, time.Second
 	defer func() { tab.tb = t }()
@@ -147,7 +147,7 @@ func TestAccessibilityProblemsAreFound(t *testing.T) {
 		`<main><h1>Bank</h1><input></main>`:                          "label: ",
 		`<main><h1 style="color: #ccc">Bank</h1><p>Hello</p></main>`: "color-contrast: ",
 	} {
-		tab.Open(page(t, body))
+		tab.Open(serve(t, body))
 		watch := &observed{TB: t}
 		tab.tb = watch
 		tab.checkAccessibility("page")
@@ -155,5 +155,28 @@ func TestAccessibilityProblemsAreFound(t *testing.T) {
 		if got := strings.Join(watch.said, "\n"); !strings.Contains(got, want) || (got == "") != (want == "") {
 			t.Errorf("%s: got %q, want %q", body, got, want)
 		}
+	}
+}
+
+func TestShowsOnlyVisibleElements(t *testing.T) {
+	tab := Start(t).Tab(t)
+	tab.Open(serve(t, `<p id="plain">text</p><p id="hidden" hidden>text</p>
+		<div style="width: 50px; overflow: hidden"><p id="clipped" style="width: 100px">text</p></div>
+		<div style="position: relative"><p id="covered">text</p><div style="position: absolute; inset: 0"></div></div>
+		<p id="below" style="margin-top: 100vh">text</p>`))
+	for id, want := range map[string]bool{"plain": true, "hidden": false, "clipped": false, "covered": false, "below": false} {
+		if got := tab.Shows("#"+id, "text"); got != want {
+			t.Errorf("%s: got %v, want %v", id, got, want)
+		}
+	}
+}
+
+func TestProxyIsNotSecureContext(t *testing.T) {
+	proxy := StartProxy(t, strings.TrimPrefix(serve(t, `<p>text</p>`), "http://"))
+	tab := Start(t).Tab(t)
+	tab.Open(proxy.URL)
+	tab.See("p", "text")
+	if Eval[bool](tab, "isSecureContext") {
+		t.Error("got a secure context, want plain HTTP")
 	}
 }

@@ -40,6 +40,7 @@ func Start(tb testing.TB) *Browser {
 		chromedp.Flag("disable-domain-reliability", true),
 		chromedp.Flag("no-pings", true),
 		chromedp.Flag("no-proxy-server", true), // what tests open is on this machine
+		chromedp.Flag("host-resolver-rules", "MAP "+plainHost+" 127.0.0.1"),
 		chromedp.WSURLReadTimeout(stepTime),
 		chromedp.WindowSize(defaultWidth, defaultHeight),
 	)

@@ -7,12 +7,16 @@
 //		anna.Fill("#name", "Anna")
 //		anna.Click("button[type=submit]")
 //		ben.Open(url)
-//		ben.Wait(`document.querySelector("#who").textContent.includes("Anna")`)
+//		ben.See("#who", "Anna")
 //		ben.Screenshot("lobby")
 //	}
 //
 // Tests that use it have the build tag "browser", so that "go test ./..." requires only Go. "make
 // browser" runs them, and ".ci/run browser" installs Chromium first. A missing browser fails the test.
+//
+// Check the result of an action with [Tab.See], in each of the [Windows] and on a page that is full of
+// content, because an element can exist without being visible. Use [StartProxy] to open a page as users
+// of a deployed service do.
 //
 // # Guarantees
 //

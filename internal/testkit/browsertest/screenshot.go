@@ -3,6 +3,7 @@ package browsertest
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -23,6 +24,16 @@ func (t *Tab) Screenshot(name string) {
 	t.checkAccessibility(name)
 }
 
+// ScreenshotWindow is like Screenshot, but keeps only what the window shows, and appends its width to the name.
+func (t *Tab) ScreenshotWindow(name string) {
+	t.tb.Helper()
+	name = fmt.Sprint(name, "-", Eval[int](t, "innerWidth"))
+	if err := t.capture(name, chromedp.CaptureScreenshot()); err != nil {
+		t.tb.Fatalf("browsertest: screenshot %s: %v", name, err)
+	}
+	t.checkAccessibility(name)
+}
+
 // ScreenshotThirdParty is like Screenshot for a page that another project maintains. It does not run axe-core.
 func (t *Tab) ScreenshotThirdParty(name string) {
 	t.tb.Helper()
@@ -39,8 +50,13 @@ func (t *Tab) saveScreenshot(name string) error {
 	if err := chromedp.Do(ctx, chromedp.Evaluate[chromedp.Void](`scrollTo(0, 0)`)); err != nil {
 		return err
 	}
+	return t.capture(name, chromedp.FullScreenshot(quality))
+}
 
-	picture, err := chromedp.Run(ctx, chromedp.FullScreenshot(quality))
+func (t *Tab) capture(name string, take chromedp.Action[[]byte]) error {
+	ctx, cancel := context.WithTimeout(t.ctx, t.time)
+	defer cancel()
+	picture, err := chromedp.Run(ctx, take)
 	if err != nil {
 		return err
 	}

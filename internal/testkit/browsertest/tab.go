@@ -11,6 +11,7 @@ import (
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/cdproto/input"
 	"github.com/chromedp/cdproto/network"
+	"github.com/chromedp/cdproto/page"
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 )
@@ -30,6 +31,8 @@ type Tab struct {
 	tb   testing.TB
 	ctx  context.Context //nolint:containedctx // chromedp keeps its connection in a context
 	time time.Duration   // of one step
+
+	dialogs chan struct{} // receives a value when the browser opens a dialog
 }
 
 // Tab opens a tab of 1280 by 800 pixels with light colours. It is closed with the
@@ -38,9 +41,14 @@ func (b *Browser) Tab(tb testing.TB) *Tab {
 	tb.Helper()
 	b.tabs++
 	number := b.tabs
-	t := &Tab{problems: newProblems(), tb: tb, time: stepTime}
+	t := &Tab{problems: newProblems(), tb: tb, time: stepTime, dialogs: make(chan struct{}, 1)}
 	var closeTab context.CancelFunc
-	t.ctx, closeTab = chromedp.NewContext(b.ctx, chromedp.WithNewBrowserContext(), chromedp.WithListener(t.onEvent))
+	t.ctx, closeTab = chromedp.NewContext(b.ctx, chromedp.WithNewBrowserContext(), chromedp.WithListener(func(event any) {
+		if _, ok := event.(*page.EventJavascriptDialogOpening); ok && len(t.dialogs) == 0 {
+			t.dialogs <- struct{}{}
+		}
+		t.onEvent(event)
+	}))
 	tb.Cleanup(func() {
 		_, _ = Try[bool](t, "true") // what the page has said so far comes before the answer
 		for _, problem := range t.Problems() {
@@ -112,6 +120,22 @@ func (t *Tab) Open(url string) {
 func (t *Tab) Reload() {
 	t.tb.Helper()
 	t.do("reload", chromedp.Reload())
+}
+
+// ReloadDespiteWarning loads the page again. It expects the page to warn about leaving, and confirms the warning.
+func (t *Tab) ReloadDespiteWarning() {
+	t.tb.Helper()
+	Eval[bool](t, `(window.beforeReload = true, setTimeout(() => location.reload(), 100), true)`)
+	select {
+	case <-t.dialogs:
+	case <-time.After(t.time):
+		t.tb.Fatalf("browsertest: the page did not warn about leaving within %v", t.time)
+	}
+	t.do("confirm", chromedp.Func(func(ctx context.Context, target *chromedp.Target) error {
+		_, err := cdp.Call(ctx, target, page.HandleJavaScriptDialog, page.HandleJavaScriptDialogParams{Accept: true})
+		return err
+	}))
+	t.Wait(`!window.beforeReload && document.readyState === "complete"`)
 }
 
 // atRest is a JavaScript expression that waits until an element is there and does not move.

@@ -34,7 +34,7 @@ package dashboard
 // Tests for the statements in the package comment:
 //
 //   - Guarantee 1: TestPageLoadsNothingFromElsewhere
-//   - Guarantee 2: TestPageIsUsableByKeyboard, TestEachViewOfThePage
+//   - Guarantee 2: TestPageIsUsableByKeyboard, TestEachViewOfThePage, TestResultsAreInWindow
 //   - Guarantee 3: TestLeavingNodeIsShownWithMoves
 //   - Guarantee 4: TestCordonRequiresTokenAndShowsPreview
 //   - Guarantee 5: TestEntityPage

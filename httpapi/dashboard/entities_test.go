@@ -75,12 +75,10 @@ func TestEntityPage(t *testing.T) {
 	}
 
 	// The search asks for the token.
-	tab.Allow(`/cluster/entities.*: 401`)
 	search("acme/")
 	tab.Fill("#order-token", "a-token-that-is-wrong")
 	tab.Press("Enter")
-	tab.Wait(contains("#entity-error", "does not accept this token"))
-	search("acme/")
+	tab.See("#order-error", "does not accept this token")
 	tab.Fill("#order-token", secret)
 	tab.Press("Enter")
 	tab.Wait(`document.querySelectorAll("#entity-ids button").length === 24`)
@@ -88,7 +86,9 @@ func TestEntityPage(t *testing.T) {
 	tab.Click("#entity-next")
 	tab.Wait(`document.querySelectorAll("#entity-ids button").length === 2 && document.querySelector("#entity-next").hidden`)
 	search("nobody")
-	tab.Wait(contains("#entity-found", "No ID of type order starts with"))
+	tab.See("#entity-found", "No ID of type order starts with “nobody”. IDs of this type look like “acme/100”.")
+	search("101 ")
+	tab.See("#entity-title", "order acme/101")
 
 	// New events appear without a reload, as text, and with exact numbers.
 	search(id)
@@ -111,6 +111,7 @@ func TestEntityPage(t *testing.T) {
 	tab.Screenshot("dashboard entity 390")
 	tab.Click("#entity-older")
 	tab.Wait(`document.querySelectorAll("#entity-events li").length === 6 && document.querySelector("#entity-older").hidden`)
+	tab.Wait(`document.activeElement.id === "entity-events"`)
 	tab.Click("#entity-newest")
 	tab.Wait(contains("#entity-events li", "#26"))
 

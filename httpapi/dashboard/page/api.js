@@ -60,6 +60,9 @@ export const simulate = (body) =>
 
 export const problems = () => offered("cluster/problems")
 
+// accepts reports whether the node accepts a token. The problem report shows this without rejecting the request.
+export const accepts = async (value) => !(await offered("cluster/problems", { headers: { Authorization: "Bearer " + value } }))?.hidden
+
 // order sends an admin operation.
 export function order(path, operation, dryRun) {
   return request(path + (dryRun ? "?dry-run=true" : ""), {

@@ -62,6 +62,12 @@ export function text(el, value) {
   if (el.textContent !== value) el.textContent = value
 }
 
+// hide hides or shows a control. If that removes the focus, it moves to heir.
+export function hide(el, hidden, heir) {
+  if (hidden && el === document.activeElement) heir.focus({ preventScroll: true })
+  el.hidden = hidden
+}
+
 // say announces a change to screen readers. Changes within one second are combined.
 let words = [], later = 0
 export function say(what) {

@@ -1,14 +1,14 @@
 // The entity search, and the state and live history of one entity.
-import { $, h, show, text, count, plural, clock } from "./dom.js"
+import { $, h, show, hide, text, count, plural, clock } from "./dom.js"
 import { contents, get, token, keepToken } from "./api.js"
 import { enter } from "./orders.js"
-import { path, timeline } from "./workflows.js"
+import { path, tag, timeline, workflowTypes } from "./workflows.js"
 
-const pollMs = 2_000, idsPerPage = 24, eventsPerPage = 20
+const pollMs = 2_000, idsPerPage = 24, eventsPerPage = 20, sampledIds = 100, triedTenants = 5
 const kinds = { "event-sourced": "Event-sourced", "durable-state": "Durable state", workflow: "Workflow", "in-memory": "In memory" }
 
 let listing = null // the current search: {type, prefix, next}
-let selected = null // the open entity: {type, id, revision, end, loaded}; end is null while the history is live
+let selected = null // the open entity: {type, id, revision, end, loaded, related}; end is null while the history is live
 let enabled = true, timer = 0, refreshes = 0, onTokenChange = () => {}, model = null
 
 // offer updates the form from a response of /cluster/node.
@@ -49,7 +49,7 @@ function close() {
 }
 
 function clearContents() {
-  for (const id of ["entity-facts", "entity-workflow", "entity-state", "entity-reminders", "entity-events"]) show($(id), null, () => [])
+  for (const id of ["entity-related", "entity-facts", "entity-workflow", "entity-state", "entity-reminders", "entity-events"]) show($(id), null, () => [])
   $("entity-body").hidden = true
   text($("entity-problem"), "")
 }
@@ -65,20 +65,18 @@ function report(e, el) {
 
 // search lists the IDs that start with the input, and opens the entity with exactly that ID.
 async function search() {
-  if (!token()) {
-    return enter(() => {
-      onTokenChange()
-      search()
-    })
-  }
+  if (!token()) return enter(search)
   clearList()
   close()
   const mine = (listing = { type: $("entity-type").value, prefix: $("entity-id").value, next: "" })
   try {
-    const page = await list(mine)
+    let page = await list(mine)
     if (mine !== listing || !mine.prefix) return
-    // A scan may not have reached the ID yet, so it is looked up directly.
-    const exact = page.ids.includes(mine.prefix) || (page.scanned && (await exists(mine.type, mine.prefix)))
+    let exact = await includes(page, mine.type, mine.prefix)
+    if (!exact && !page.ids.length && (await complete(mine))) {
+      page = await list(mine)
+      exact = await includes(page, mine.type, mine.prefix)
+    }
     if (exact && mine === listing) open(mine.type, mine.prefix)
   } catch (e) {
     if (mine !== listing) return
@@ -87,7 +85,32 @@ async function search() {
   }
 }
 
-const exists = (type, id) => contents("cluster/entity", { type, id }).then(() => true, (e) => e.status !== 404)
+// includes reports whether an entity exists, given the first page of IDs that start with its ID. A scan may not have
+// reached the ID yet, so it is then looked up directly.
+async function includes(page, type, id) {
+  return page.ids.includes(id) || (page.scanned && contents("cluster/entity", { type, id }).then(() => true, (e) => e.status !== 404))
+}
+
+const firstMatch = (type, prefix) => contents("cluster/entities", { type, prefix, limit: 1 })
+
+// complete retries a search that found nothing, without surrounding spaces and with the tenants of some other IDs. If
+// one of these finds an ID, it updates the search and returns true. Otherwise it shows what an ID looks like.
+async function complete(mine) {
+  const { type } = mine, typed = mine.prefix.trim()
+  const { ids } = await contents("cluster/entities", { type, limit: sampledIds })
+  const tenants = [...new Set(ids.map((id) => id.slice(0, id.indexOf("/") + 1)))].slice(0, triedTenants)
+  for (const prefix of new Set([typed, ...tenants.map((tenant) => tenant + typed)])) {
+    if (prefix === mine.prefix) continue
+    const page = await firstMatch(type, prefix), found = page.ids.length || (await includes(page, type, prefix))
+    if (mine !== listing) return false
+    if (!found) continue
+    $("entity-id").value = mine.prefix = prefix
+    mine.next = ""
+    return true
+  }
+  if (mine === listing && ids.length) $("entity-found").append(` IDs of this type look like “${ids[0]}”.`)
+  return false
+}
 
 async function list(mine) {
   const { type, prefix, next: after } = mine
@@ -95,7 +118,7 @@ async function list(mine) {
   if (mine !== listing) return page
   mine.next = page.next
   $("entity-ids").replaceChildren(...page.ids.map((id) => h("li", {}, h("button", { type: "button", class: "plain small", "aria-label": `Show ${type} ${id}`, onclick: () => open(type, id) }, id))))
-  $("entity-next").hidden = !page.next
+  hide($("entity-next"), !page.next, $("entity-ids").querySelector("button") ?? $("entity-id"))
   text($("entity-found"), page.next && page.scanned ? "This store has no index of IDs, so each page covers only a part of it."
     : page.ids.length ? "" : page.next || after ? "No entities on this page." : prefix ? `No ID of type ${type} starts with “${prefix}”.` : `There are no entities of type ${type}.`)
   return page
@@ -107,7 +130,26 @@ async function open(type, id) {
   text($("entity-title"), `${type} ${id}`)
   $("entity").hidden = false
   await refresh()
-  if (mine === selected) $("entity-title").scrollIntoView({ block: "nearest" })
+  if (mine === selected) $("entity").scrollIntoView({ block: "nearest" })
+}
+
+// readRelated returns the workflows that have the entity's ID. An entity that has delegated its work to a workflow does
+// not show the outcome itself. A workflow whose owner does not respond is omitted.
+async function readRelated(mine) {
+  const { id } = mine
+  const find = async (type) => type !== mine.type && (await includes(await firstMatch(type, id), type, id)) && type
+  mine.related ??= (await Promise.all(workflowTypes().map((type) => find(type).catch(() => false)))).filter(Boolean)
+  return (await Promise.all(mine.related.map((type) => get(path({ type, id })).catch(() => null)))).filter(Boolean)
+}
+
+function drawRelated(id, related) {
+  const follow = (type) => {
+    $("entity-close").focus() // the button is about to be removed
+    open(type, id)
+  }
+  show($("entity-related"), related.map((w) => [w.type, w.stage]), () => related.map(({ type, stage }) =>
+    h("p", {}, "The workflow ", h("b", {}, type), " has the same ID, and is ", tag(stage), " ",
+      h("button", { type: "button", class: "plain small", onclick: () => follow(type) }, `Show ${type}`))))
 }
 
 // refresh reads the open entity, and schedules the next read.
@@ -133,6 +175,9 @@ async function refresh() {
       mine.loaded = key
     }
     text($("entity-problem"), "")
+
+    const related = await readRelated(mine)
+    if (current()) drawRelated(mine.id, related)
   } catch (e) {
     if (!current()) return
     if (e.status === 404) clearContents()
@@ -189,8 +234,8 @@ function drawState(e) {
 
 function drawEvents({ events, deleted, start }, end) {
   text($("entity-live"), selected.end === null ? "live, newest first" : `events ${count(start + 1)} to ${count(end)}`)
-  $("entity-older").hidden = start <= deleted
-  $("entity-newest").hidden = selected.end === null
+  hide($("entity-older"), start <= deleted, $("entity-events"))
+  hide($("entity-newest"), selected.end === null, $("entity-events"))
   show($("entity-events"), [events, deleted], () => [
     ...events.toReversed().map((e) => h("li", {},
       h("p", {}, h("span", {}, h("span", { class: "quiet" }, `#${e.seq} `), h("b", {}, e.name), e.version > 1 ? ` v${e.version}` : ""), h("time", { class: "quiet", datetime: e.time }, stamp(e.time))),

@@ -1,6 +1,6 @@
 // The dialog for the token and for admin operations, which always start with a dry run.
 import { $, h, show, say, plural } from "./dom.js"
-import { order, token, keepToken } from "./api.js"
+import { accepts, order, token, keepToken } from "./api.js"
 import { nodeName } from "./model.js"
 
 const about = {
@@ -9,7 +9,8 @@ const about = {
   drain: ["Drain", "All shards move to other nodes. The node stays in the cluster, but load balancers stop sending requests to it."],
 }
 
-let now = null // {member, operation, planned, done}
+let now = null // {member, operation, planned, done}, or {enter} while the dialog only asks for the token
+let tokenChanged = () => {}
 
 // steer opens the dialog for an operation on a member. done is called after it has succeeded.
 export function steer(model, member, operation, done) {
@@ -25,17 +26,37 @@ export function steer(model, member, operation, done) {
   else ask()
 }
 
-// enter prompts for the token, or removes it if there is one.
-export function enter(changed) {
-  if (token()) {
-    keepToken("")
-    changed()
-    say("Token removed")
-    return
-  }
-  now = { enter: changed }
+// enter prompts for the token, or removes it if there is one. saved is called once the node has accepted the token.
+export function enter(saved) {
+  if (!token()) return prompt(saved)
+  setToken("")
+  say("Token removed")
+}
+
+function setToken(value) {
+  keepToken(value)
+  tokenChanged()
+}
+
+// takeToken uses the token of a link, or opens the dialog to show why it cannot.
+export async function takeToken(value) {
+  const problem = await checkToken(value)
+  if (!problem) return setToken(value)
+  if (!$("order").open) prompt()
+  ask(problem)
+}
+
+// checkToken returns the reason why a token cannot be used, or "".
+async function checkToken(value) {
+  if (!value) return "Enter the token, or cancel."
+  if (!/^[!-~]{16,512}$/.test(value)) return "A token must have 16 to 512 characters without spaces."
+  return accepts(value).then((ok) => (ok ? "" : "The node does not accept this token."), (e) => `The token cannot be checked: ${e.message}.`)
+}
+
+function prompt(saved = () => {}) {
+  now = { enter: saved }
   $("order-title").textContent = "Enter token"
-  $("order-about").textContent = "The management token is required to make changes and to view entities."
+  $("order-about").textContent = ""
   $("order-error").textContent = ""
   $("order-token").value = ""
   show($("order-plan"), "", () => [])
@@ -62,7 +83,7 @@ async function plan() {
     const dry = await give(mine, true)
     if (mine !== now) return
     mine.planned = true
-    show($("order-plan"), dry, () => planned(mine.model, dry))
+    show($("order-plan"), dry, () => planned(mine, dry))
     $("order-go").textContent = dry.changes.length ? verb : "Nothing to do"
     $("order-go").disabled = !dry.changes.length
     $("order-go").className = mine.operation === "drain" ? "danger" : ""
@@ -73,24 +94,42 @@ async function plan() {
   }
 }
 
-function planned(model, dry) {
+function planned({ model, member, operation }, dry) {
   const words = { "begin-move": "move", "finish-move": "finish moving" }
   const steps = Map.groupBy(dry.steps, (s) => `${words[s.step] ?? s.step} ${s.type}${s.node ? " to " + model.name(s.node) : ""}`)
+  const total = dry.changes.length > 0 && totalMoves(model, member, operation)
   return [
     h("h3", {}, dry.changes.length ? "Planned changes" : "No changes"),
     h("ul", {}, (dry.changes.length ? dry.changes : ["The node is already in this state."]).map((c) => h("li", {}, c))),
-    steps.size > 0 && h("h3", {}, "Resulting shard moves"),
+    total && h("p", {}, total),
+    steps.size > 0 && h("h3", {}, "First shard moves"),
     steps.size > 0 && h("ul", {}, [...steps].map(([what, list]) => h("li", {}, `${what}: ${plural(list.length, "shard")}`))),
     ...dry.reasons.filter((r) => r.text).map((r) => h("p", { class: "quiet" }, `${r.type}: ${r.text}`)),
   ]
+}
+
+// totalMoves describes all the moves that an operation causes. A dry run lists only the first batch.
+function totalMoves(model, member, operation) {
+  const owned = model.owned().get(member.id) ?? 0, name = nodeName(member)
+  const open = model.members.filter((m) => m.status === "up" && m.id !== member.id && model.cordon(m.id) === "open")
+  if (operation === "drain" && !open.length) return `No other node accepts shards, so those of ${name} cannot move until you uncordon one.`
+  if (operation === "drain") return `In total, ${plural(owned, "shard")} will move.`
+  if (operation !== "uncordon") return ""
+
+  let share = 0
+  for (const [type, { rows }] of model.types) {
+    const role = model.placement?.types.find((t) => t.type === type)?.role, hosts = (m) => !role || m.roles.includes(role)
+    if (hosts(member)) share += rows.length / (open.filter(hosts).length + 1)
+  }
+  const missing = Math.round(share) - owned
+  return missing > 0 ? `Shards move in batches until the nodes are balanced. For an even share, ${name} needs about ${plural(missing, "shard")}.` : ""
 }
 
 const give = (o, dryRun) => order("cluster/members/" + encodeURIComponent(o.member.id), o.operation, dryRun)
 
 function failed(e) {
   if (e.status === 401) {
-    keepToken("")
-    now.tokenChanged?.()
+    setToken("")
     ask(e.code === "token-wrong" ? "The node does not accept this token." : e.message)
     return
   }
@@ -99,37 +138,39 @@ function failed(e) {
 }
 
 async function go() {
-  if (!$("order-token-field").hidden) {
-    const value = $("order-token").value.trim()
-    if (!value) return ask("Enter the token, or cancel.")
-    if (!/^[!-~]{16,512}$/.test(value)) return ask("A token must have 16 to 512 characters without spaces.")
-    keepToken(value)
-    if (now.enter) {
-      now.enter()
-      return $("order").close()
-    }
-    return plan()
-  }
-  if (!now.planned) return
   const mine = now
+  if (!$("order-token-field").hidden) {
+    const value = $("order-token").value.trim(), problem = await checkToken(value)
+    if (mine !== now) return
+    if (problem) return ask(problem)
+    setToken(value)
+    $("order-error").textContent = ""
+    if (!mine.enter) return plan()
+    $("order").close()
+    return mine.enter()
+  }
+  if (!mine.planned) return
   $("order-go").disabled = true
   try {
     const done = await give(mine, false)
     say(done.changes.join(". ") || "Nothing changed")
     $("order").close()
-    mine.done()
+    mine.done(done)
   } catch (e) {
     if (mine === now) failed(e)
   }
 }
 
-export function prepare() {
+// prepare connects the dialog. onTokenChange is called after it has set or discarded the token.
+export function prepare(onTokenChange) {
+  tokenChanged = onTokenChange
   $("order-form").addEventListener("submit", (e) => {
     e.preventDefault()
     go()
   })
   $("order-cancel").addEventListener("click", () => $("order").close())
   $("order").addEventListener("close", () => {
+    if ($("order").open) return // it has been reopened before this event
     $("order-token").value = ""
     now = null
   })

@@ -14,18 +14,24 @@ const page = 100; // lines of the statement that are shown
 // The bank's addresses, starting with the page's origin.
 let bases = [location.origin];
 let at = 0;
+let peers = []; // the addresses that the bank lists
 
-let tenant = localStorage.getItem("tenant") || "tenant-a";
+let tenant = sessionStorage.getItem("tenant") || "tenant-a";
 let account = "";
 let lines = [];
 const transfers = new Map(); // id -> {from, to}, or null while loading
 const unknown = []; // ids of transfers to ask for
 let cursor = "0";
+let comments = 0; // the account's comment events that the lines reflect
 let balance = null;
+const refunding = new Set(); // transaction IDs of the withdrawals whose refund is in flight
 let generation = 0; // of the account that is shown
 const names = new Map(); // of nodes, by their addresses
 
 const sleep = (ms) => new Promise((done) => setTimeout(done, ms));
+
+// newKey returns an idempotency key. Browsers offer crypto.randomUUID only with HTTPS and on localhost.
+const newKey = () => Array.from(crypto.getRandomValues(new Uint8Array(16)), (b) => b.toString(16).padStart(2, "0")).join("");
 
 // short returns a node's display name, which is the prefix of its ID if it has one.
 const short = (node) => {
@@ -41,6 +47,9 @@ function sentence(problem, status) {
     case "short-balance": return `Not enough money.${holds ? ` The balance is ${number.format(holds)}.` : ""}`;
     case "amount-out-of-range": return "Enter an amount from 1 to 10,000,000.";
     case "excess-balance": return "An account can hold at most 10,000,000.";
+    case "already-refunded": return "This withdrawal has already been refunded.";
+    case "too-many-refunds": return "This account has reached its limit of refunds.";
+    case "refund-exceeds-withdrawal": return "A refund can't be larger than its withdrawal.";
     case "unknown-tenant": return `This bank has no tenant “${tenant}”.`;
     case "account-number": return "An account number may contain only letters, digits, - and _.";
   }
@@ -52,9 +61,9 @@ function say(id, text) {
   if ($(id).textContent !== text) $(id).textContent = text;
 }
 
-// once sends a request to one address.
+// once sends a request to one address. It throws if the bank does not respond, even if a proxy responds instead.
 async function once(base, method, path, { body, key, of = tenant, within = answerWithin } = {}) {
-  const headers = { "X-Tenant-Id": of };
+  const headers = { "X-Tenant-Id": String.fromCharCode(...new TextEncoder().encode(of)) }; // fetch expects one character per byte
   if (key) headers["Idempotency-Key"] = key;
   if (body !== undefined) headers["Content-Type"] = "application/json";
   const answer = await fetch(base + path, {
@@ -63,6 +72,7 @@ async function once(base, method, path, { body, key, of = tenant, within = answe
   const node = answer.headers.get("X-Bank-Node");
   const type = answer.headers.get("Content-Type") || "";
   const value = type.includes("json") ? await answer.json() : null;
+  if (!value?.code && (answer.status >= 500 || [408, 429].includes(answer.status))) throw new Error(`status ${answer.status}`);
   return { status: answer.status, ok: answer.ok, value, node };
 }
 
@@ -103,62 +113,84 @@ async function ask(path, tell = () => {}) {
   }
 }
 
-// order executes a transaction and shows its progress.
-async function order(what, method, path, body, { key = crypto.randomUUID(), keyed = true, done } = {}) {
+// entry returns an element that shows the progress of a transaction.
+function entry(what) {
   const row = document.createElement("li");
-  const title = document.createElement("b");
-  const whose = document.createElement("em");
-  const state = document.createElement("span");
-  const of = tenant;
-  title.textContent = what;
-  row.dataset.tenant = of;
-  row.dataset.account = account;
-  row.append(title, whose, state);
-  $("orders").prepend(row);
+  row.append(...["b", "em", "span"].map((tag) => document.createElement(tag)));
+  row.firstChild.textContent = what;
+  return row;
+}
+
+// track lists a transaction under the recent ones, and in results, which is next to the control that started it.
+// It returns a function that updates both entries, and offers to send the transaction again if retry is set.
+function track(what, results) {
+  const recent = entry(what), near = entry(what);
+  recent.dataset.tenant = tenant;
+  recent.dataset.account = account;
+  $("orders").prepend(recent);
   whoseOrders();
   $("no-orders").hidden = true;
   while ($("orders").children.length > keep) $("orders").lastChild.remove();
-  const show = (kind, text) => {
-    row.className = kind;
-    state.textContent = text;
+  results.replaceChildren(near);
+
+  return (kind, text, retry) => {
+    for (const row of [recent, near]) {
+      row.className = kind;
+      row.querySelector("span").textContent = text;
+      row.querySelector("button")?.remove();
+      if (retry) row.append(button("Send again", `Send again: ${what}`, () => {
+        row.tabIndex = -1;
+        row.focus(); // the button is about to be removed
+        retry();
+      }));
+    }
+    if (kind === "refused" || kind === "unknown") results.append(near); // even if a later transaction has replaced it
+    if (near.isConnected && results.parentNode.contains(document.activeElement)) near.scrollIntoView({ block: "nearest" });
   };
-  const run = async () => {
-    const began = Date.now();
-    for (let n = 1; ; n++) {
+}
+
+// order executes a transaction and shows its progress in results.
+async function order(what, results, method, path, body, { keyed = true, done } = {}) {
+  const show = track(what, results), of = tenant, key = keyed ? newKey() : undefined;
+  const unsure = (why) => show("unknown", `${why} The request may have succeeded. You can safely send it again.`, run);
+  let n = 0;
+
+  async function run() {
+    for (const began = Date.now(); Date.now() - began < giveUpAfter;) {
       const base = bases[at];
+      n++;
       show(n === 1 ? "sending" : "again", n === 1 ? "Sending…" : `No response. Trying again, attempt ${n}…`);
-      try {
-        const answer = await once(base, method, path, { body, of, key: keyed ? key : undefined });
-        answered(base, answer.node);
-        if (answer.ok && answer.status !== 202) {
-          show("done", `Done by ${short(answer.node)}${n > 1 ? `, once, after ${n} attempts` : ""}.`);
-          done?.(answer.value);
-          refresh();
-          return;
-        }
-        if (answer.status !== 202 && !answer.value?.retryable) {
-          show("refused", sentence(answer.value, answer.status));
-          refresh();
-          return;
-        }
-        if (answer.status === 202) show("again", "In progress…");
-      } catch {
-        another(base);
-      }
-      if (Date.now() - began > giveUpAfter) break;
+      const answer = await once(base, method, path, { body, of, key }).catch(() => another(base));
+      if (answer?.status === 202) show("again", "In progress…");
+      else if (answer && !answer.value?.retryable) return finish(base, answer);
       await sleep(Math.min(2000, 100 * 2 ** Math.min(n, 5)) * (0.5 + Math.random() / 2));
     }
-    show("unknown", "No response for a minute. The request may have succeeded. You can safely send it again.");
-    const retry = document.createElement("button");
-    retry.className = "small";
-    retry.textContent = "Send again";
-    retry.addEventListener("click", () => {
-      retry.remove();
-      run();
-    });
-    row.append(retry);
-  };
+    unsure("No response for a minute.");
+  }
+
+  async function finish(base, { ok, status, value, node }) {
+    answered(base, node);
+    if (ok || value?.code === "no-comment") { // an earlier attempt may have deleted the comment
+      show("done", `Done by ${short(node)}${n > 1 ? `, once, after ${n} attempts` : ""}.`);
+      done?.();
+    } else if (value?.mayHaveRun || (n > 1 && !value?.code)) { // a proxy knows nothing about earlier attempts
+      unsure(sentence(value, status));
+    } else {
+      show("refused", sentence(value, status));
+    }
+    await refresh();
+  }
   await run();
+}
+
+function button(text, label, onClick) {
+  const b = document.createElement("button");
+  b.type = "button";
+  b.className = "small";
+  b.textContent = text;
+  b.setAttribute("aria-label", label);
+  b.addEventListener("click", onClick);
+  return b;
 }
 
 // whoseOrders labels the transactions that do not belong to the open account.
@@ -223,26 +255,25 @@ function draw(line, fresh) {
   cell(row, time.format(new Date(line.time)), "time");
   const what = cell(row, describe(line));
   if (line.refunds && !line.remittanceId) note(what, `of line ${lineNumber(line.refunds)}`);
+  if (line.remittanceId) note(what, line.remittanceId, "id");
   if (line.comment) note(what, line.comment, "said");
   cell(row, (line.amount > 0 ? "+" : "−") + number.format(Math.abs(line.amount)), line.amount > 0 ? "n in" : "n out");
   cell(row, line.balance === undefined ? "" : number.format(line.balance), "n");
   const actions = row.insertCell();
-  const button = (text, label, f) => {
-    const b = document.createElement("button");
-    b.type = "button";
-    b.className = "small";
-    b.textContent = text;
-    b.setAttribute("aria-label", label);
-    b.addEventListener("click", f);
-    actions.append(b, " ");
-  };
   if (line.kind === "withdrawal" && !line.remittanceId && !lines.some((l) => l.refunds === line.sequence)) {
-    button("Refund", `Refund line ${n}`, () =>
-      order(`Refund ${number.format(-line.amount)} of line ${n}`, "PUT", `/accounts/${account}/refund`,
-        { amount: -line.amount, withdrawalTransactionId: line.transactionId }));
+    // The rows move during a double click, so its second half may hit a different withdrawal.
+    actions.append(button("Refund", `Refund line ${n}`, (e) => e.detail > 1 || refund(line)), " ");
   }
-  if (line.transactionId) button("Comment", `Comment on line ${n}`, () => comment(line));
+  if (line.transactionId) actions.append(button("Comment", `Comment on line ${n}`, (e) => e.detail > 1 || comment(line)));
   return row;
+}
+
+async function refund({ amount, sequence, transactionId }) {
+  if (refunding.has(transactionId)) return;
+  refunding.add(transactionId);
+  await order(`Refund ${number.format(-amount)} of line ${lineNumber(sequence)}`, $("statement-results"), "PUT",
+    `/accounts/${account}/refund`, { amount: -amount, withdrawalTransactionId: transactionId });
+  refunding.delete(transactionId);
 }
 
 function drawAll(from = lines.length) {
@@ -252,8 +283,13 @@ function drawAll(from = lines.length) {
     const row = draw(line, first + i >= from), old = before.get(row.dataset.line);
     return old?.textContent === row.textContent ? old : row; // reusing a row preserves the focus
   }).reverse();
+  const focused = document.activeElement.closest("#lines tr");
   for (const old of before.values()) if (!rows.includes(old)) old.remove();
   rows.forEach((row, i) => table.children[i] === row || table.insertBefore(row, table.children[i] ?? null));
+  if (focused && !focused.isConnected) {
+    const successor = table.querySelector(`[data-line="${focused.dataset.line}"] button:last-child`);
+    (successor ?? table.closest(".scroll")).focus({ preventScroll: true });
+  }
   $("empty").hidden = lines.length > 0;
   $("older").hidden = first === 0;
 }
@@ -271,8 +307,9 @@ function comment(line) {
       line.comment = text || undefined;
       drawAll();
     };
-    if (text) order(`Comment on line ${lineNumber(line.sequence)}`, "PUT", path, { comment: text }, { keyed: false, done });
-    else order(`Delete the comment on line ${lineNumber(line.sequence)}`, "DELETE", path, undefined, { keyed: false, done });
+    const n = lineNumber(line.sequence), results = $("statement-results");
+    if (text) order(`Comment on line ${n}`, results, "PUT", path, { comment: text }, { keyed: false, done });
+    else order(`Delete the comment on line ${n}`, results, "DELETE", path, undefined, { keyed: false, done });
   }, { once: true });
   dialog.showModal();
 }
@@ -297,7 +334,10 @@ async function look() {
   const tell = (newest) => {
     if (balance !== newest.balance) say("balance", number.format(balance = newest.balance));
   };
-  if (now) tell(now);
+  if (now) {
+    tell(now);
+    ready(true);
+  }
   for (;;) {
     const after = cursor, page = await ask(`/accounts/${account}/transactions?after=${after}&limit=1000`);
     if (mine !== generation || after !== cursor) return; // a stale response
@@ -311,8 +351,24 @@ async function look() {
     const last = lines.at(-1);
     if (now && last?.sequence > now.sequence && last.balance !== undefined) tell(last);
     if (now) say("asof", `${number.format(lines.length)} ${lines.length === 1 ? "transaction" : "transactions"}`);
+    if (now && page.behind === 0) await readComments(now.sequence);
     return;
   }
+}
+
+// readComments reloads the comments of the visible lines if any client has changed one. Every event up to sequence
+// that is not a line is such a change.
+async function readComments(sequence) {
+  const mine = generation, count = sequence - lines.filter((l) => l.sequence <= sequence).length;
+  if (count === comments) return;
+  const after = lines.at(-page - 1)?.sequence ?? 0;
+  const latest = await ask(`/accounts/${account}/transactions?after=${after}&limit=${page}&consistent=true`);
+  if (!latest || mine !== generation) return;
+
+  const texts = new Map(latest.transactions.map((l) => [l.sequence, l.comment]));
+  for (const line of lines) if (texts.has(line.sequence)) line.comment = texts.get(line.sequence);
+  comments = count;
+  drawAll();
 }
 
 // ready reports whether the account can be used.
@@ -326,18 +382,19 @@ function open(name) {
   generation++;
   lines = [];
   cursor = "0";
+  comments = 0;
   balance = null;
   say("title", account);
   say("balance", "–");
   say("asof", "");
   say("behind", "");
-  $("lines").replaceChildren();
+  for (const list of document.querySelectorAll("#lines, .results")) list.replaceChildren();
   drawAll();
   ready(true);
   whoseOrders();
   document.title = `${account} · Teller · Holdfast Bank`;
-  localStorage.setItem("account", account);
-  localStorage.setItem("tenant", tenant);
+  sessionStorage.setItem("account", account);
+  sessionStorage.setItem("tenant", tenant);
   asking = null;
   refresh();
 }
@@ -346,26 +403,29 @@ function open(name) {
 // responding node also has its own address.
 async function survey() {
   const known = await ask("/nodes");
-  if (known) {
-    const here = bases[at];
-    bases = known.peers.includes(location.origin) ? known.peers : [location.origin, ...known.peers];
-    at = Math.max(0, bases.indexOf(here));
-  }
-  const found = await Promise.all(bases.map((base) =>
-    once(base, "GET", "/nodes", { within: tryFor }).then((a) => a.value?.node, () => null)));
-  found.forEach((node, i) => node && names.set(bases[i], short(node)));
+  if (known) peers = known.peers;
+  const listed = peers.includes(location.origin), all = listed ? peers : [location.origin, ...peers];
+  const found = new Map(await Promise.all(all.map(async (base) =>
+    [base, await once(base, "GET", "/nodes", { within: tryFor }).then((a) => a.value?.node, () => null)])));
+  for (const [base, node] of found) if (node) names.set(base, short(node));
+
+  // Nodes reject requests from an origin that they do not list, such as a proxy's. That does not mean that they are down.
+  const current = bases[at];
+  bases = all.filter((base) => listed || base === location.origin || names.has(base));
+  at = Math.max(0, bases.indexOf(current));
+
   const here = [...$("nodes").children].find((row) => row.classList.contains("here"))?.dataset.name;
   const rows = bases.flatMap((base, i) => {
     const name = names.get(base), address = base.replace(/^https?:\/\//, "");
     if (name && bases.slice(i + 1).some((other) => names.get(other) === name)) return [];
     const row = document.createElement("li");
     row.dataset.name = name ?? address;
-    row.className = (found[i] ? "up" : "down") + (row.dataset.name === here ? " here" : "");
+    row.className = (found.get(base) ? "up" : "down") + (row.dataset.name === here ? " here" : "");
     const dot = document.createElement("i");
     const title = document.createElement("span");
     title.textContent = row.dataset.name;
     const where = document.createElement("code");
-    where.textContent = found[i] ? address : "no answer";
+    where.textContent = found.get(base) ? address : "no answer";
     row.append(dot, title, where);
     return [row];
   });
@@ -384,7 +444,8 @@ $("cash").addEventListener("submit", (e) => {
   const amount = Number($("cash-amount").value);
   e.target.reset();
   $("cash-amount").focus();
-  order(`${kind === "deposit" ? "Deposit" : "Withdraw"} ${number.format(amount)}`, "POST", `/accounts/${account}/${kind}`, { amount });
+  order(`${kind === "deposit" ? "Deposit" : "Withdraw"} ${number.format(amount)}`, $("cash-results"), "POST",
+    `/accounts/${account}/${kind}`, { amount });
 });
 
 $("transfer").addEventListener("submit", (e) => {
@@ -393,14 +454,14 @@ $("transfer").addEventListener("submit", (e) => {
   e.target.reset();
   $("to").value = to;
   $("transfer-amount").focus();
-  const id = crypto.randomUUID();
+  const id = newKey();
   transfers.set(id, { from: account, to });
-  order(`Transfer ${number.format(amount)} to ${to}`, "PUT", `/remittance/${id}`,
+  order(`Transfer ${number.format(amount)} to ${to}`, $("transfer-results"), "PUT", `/remittance/${id}`,
     { sourceAccountNo: account, destinationAccountNo: to, amount }, { keyed: false });
 });
 
 $("tenant").value = tenant;
-$("account").value = localStorage.getItem("account") || "42";
+$("account").value = sessionStorage.getItem("account") || "42";
 open($("account").value);
 
 async function forever(f, pause) {

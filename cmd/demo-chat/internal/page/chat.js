@@ -3,7 +3,13 @@
 
 const backoffMin = 250, backoffMax = 10_000; // milliseconds
 const resendAfter = 1_000;
-const key = () => crypto.randomUUID?.() ?? Array.from(crypto.getRandomValues(new Uint8Array(16)), b => b.toString(16).padStart(2, "0")).join("");
+const probeAfter = 3_000; // of silence
+const replyWithin = 5_000; // to a probe or to hello
+const requestTimeout = 10_000;
+const keysLast = 23 * 3_600_000; // a room remembers keys for 24 hours
+
+// Browsers offer crypto.randomUUID only with HTTPS and on localhost.
+const key = () => Array.from(crypto.getRandomValues(new Uint8Array(16)), b => b.toString(16).padStart(2, "0")).join("");
 
 /** What this client knows of a room. */
 class Room {
@@ -14,11 +20,14 @@ class Room {
     this.last = 0;
     this.joined = false;
     this.known = false; // joined once, so that it can resume
-    this.unread = 0;
+    this.read = 0; // the last line that the user has seen
+    this.draft = "";
     this.members = new Map(); // name -> devices
     this.pending = new Map(); // key -> {key, text, at, failed}
     this.typing = new Map(); // name -> until
   }
+
+  get unread() { return Math.max(0, this.last - this.read); }
 }
 
 export class Chat extends EventTarget {
@@ -32,14 +41,32 @@ export class Chat extends EventTarget {
     this.bases = [location.origin]; // the chat's addresses, starting with the page's origin
     this.at = 0;
     this.session = JSON.parse(sessionStorage.getItem("session") ?? "null");
+    this.restore();
     addEventListener("online", () => this.retryNow());
-    document.addEventListener("visibilitychange", () => document.hidden || this.retryNow());
+    document.addEventListener("visibilitychange", () => {
+      if (document.hidden) return;
+      this.probe();
+      this.retryNow();
+    });
     for (const e of ["pointerdown", "keydown"]) addEventListener(e, () => this.idle && this.retryNow());
   }
 
   get name() { return this.session?.name ?? ""; }
 
   emit(type, detail) { this.dispatchEvent(new CustomEvent(type, {detail})); }
+
+  /** Stores the rooms with their drafts and unsent lines, so that they survive a reload. */
+  save() {
+    const rooms = [...this.rooms.values()].map(({id, read, draft, pending}) => ({id, read, draft, pending: [...pending.values()]}));
+    sessionStorage.setItem("saved", JSON.stringify(rooms));
+  }
+
+  restore() {
+    for (const {id, read, draft, pending} of JSON.parse(sessionStorage.getItem("saved") ?? "[]")) {
+      for (const p of pending) if (Date.now() - p.at > keysLast) p.failed ||= "there was no reply for a day";
+      this.rooms.set(id, Object.assign(new Room(id), {read, draft, pending: new Map(pending.map(p => [p.key, p]))}));
+    }
+  }
 
   /** Gets a token for a name and connects. */
   async enter(name) {
@@ -49,7 +76,7 @@ export class Chat extends EventTarget {
   }
 
   async token(path, init) {
-    const answer = await fetch(`${this.bases[this.at]}/${path}`, {...init, cache: "no-store"});
+    const answer = await fetch(`${this.bases[this.at]}/${path}`, {...init, cache: "no-store", signal: AbortSignal.timeout(requestTimeout)});
     const body = await answer.json();
     if (!answer.ok) throw Object.assign(new Error(body.detail ?? "the chat is not responding"), {status: answer.status});
     this.session = body;
@@ -61,6 +88,9 @@ export class Chat extends EventTarget {
     this.session = null;
     sessionStorage.removeItem("session");
     this.rooms.clear();
+    this.save();
+    this.stopWatching();
+    clearTimeout(this.renewal);
     clearTimeout(this.timer);
     this.set("off");
     this.ws?.close(1000, "left");
@@ -82,13 +112,44 @@ export class Chat extends EventTarget {
     this.ws = ws;
     this.within = 0;
     ws.onopen = () => ws === this.ws && this.send({type: "hello", token: this.session.token, protocol: 1});
-    ws.onmessage = e => ws === this.ws && this.take(JSON.parse(e.data));
+    ws.onmessage = e => {
+      if (ws !== this.ws) return;
+      this.stopWatching();
+      this.silence = setTimeout(() => this.probe(), probeAfter);
+      this.take(JSON.parse(e.data));
+    };
     ws.onclose = e => ws === this.ws && this.closed(e);
+    this.expectReply(replyWithin + 1_000 * this.attempt); // a slow network gets more time with each attempt
+  }
+
+  /**
+   * Checks that the node still responds, because a hung node keeps its connections open and browsers cannot send pings.
+   * A hidden tab sends no probes, so that the node can close its connection when it is idle.
+   */
+  probe() {
+    if (this.state !== "online" || document.hidden) return;
+    this.send({type: "renew", token: this.session.token});
+    this.expectReply(replyWithin);
+  }
+
+  /** Abandons the connection unless a message arrives in time. */
+  expectReply(within) {
+    this.deadline ||= setTimeout(() => {
+      this.ws.close(); // a hung node does not complete the closing handshake
+      this.closed({code: 1006});
+    }, within);
+  }
+
+  stopWatching() {
+    clearTimeout(this.silence);
+    clearTimeout(this.deadline);
+    this.deadline = 0;
   }
 
   /** Plans the next connection after one has ended. */
   async closed(e) {
     this.ws = null;
+    this.stopWatching();
     for (const r of this.rooms.values()) r.joined = false;
     if (!this.session) return;
     switch (e.code) {
@@ -100,10 +161,12 @@ export class Chat extends EventTarget {
       this.set("waiting", "Paused while you are away");
       return;
     case 4001:
+      this.set("connecting");
       try {
         await this.token("join", {method: "POST", headers: {"Content-Type": "application/json"}, body: JSON.stringify({name: this.name})});
       } catch { /* the next attempt says it again */ }
     }
+    if (!this.session) return;
     const lost = this.node;
     if (e.code === 1006 || e.code === 1012) this.at = (this.at + 1) % this.bases.length;
     // Full jitter spreads out the reconnections after a node fails.
@@ -184,7 +247,10 @@ export class Chat extends EventTarget {
       this.learn();
       for (const room of this.rooms.values()) this.rejoin(room);
       break;
-    case "renewed": this.renewAt(m.expires); break;
+    case "renewed": if (m.expires !== this.expires) this.renewAt(m.expires); break;
+    case "said": // a line that was resent after a reload may be older than the loaded lines
+      if (r && m.line <= r.last && r.pending.delete(m.id)) this.emit("lines", {room: r, fresh: []});
+      break;
     case "bye": this.within = m.reconnectWithin; break;
     case "joined":
       if (!r) break;
@@ -250,13 +316,14 @@ export class Chat extends EventTarget {
       this.emit("lines", {room: r, fresh: []});
     } else if (m.re === "join" && r && m.retry) {
       setTimeout(() => this.rooms.has(r.id) && !r.joined && this.rejoin(r), resendAfter * (1 + Math.random()));
-    } else if (m.re !== "typing") {
+    } else if (m.re !== "typing" && m.re !== "renew") {
       this.emit("notice", {text: m.text, room: m.room, re: m.re});
     }
   }
 
   /** Renews the token when half of its time is over. */
   renewAt(expires) {
+    this.expires = expires;
     clearTimeout(this.renewal);
     const wait = Math.max(5_000, (expires * 1000 - Date.now()) / 2);
     this.renewal = setTimeout(async () => {

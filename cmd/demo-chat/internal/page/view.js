@@ -4,6 +4,7 @@ import {Chat} from "./chat.js";
 const $ = id => document.getElementById(id);
 const chat = new Chat();
 const suggested = ["lobby", "random", "help"];
+const maxText = 2000; // bytes
 let current = "lobby";
 
 function el(tag, className, text) {
@@ -13,11 +14,23 @@ function el(tag, className, text) {
   return e;
 }
 
+/** Removes the punctuation that follows an address. A closing bracket stays if the address has opened it. */
+function withoutPunctuation(url) {
+  const opening = {")": "(", "]": "[", "}": "{"};
+  while (/[.,:;!?'")\]}>]$/.test(url)) {
+    const last = url.at(-1);
+    if (opening[last] && url.split(opening[last]).length >= url.split(last).length) break;
+    url = url.slice(0, -1);
+  }
+  return url;
+}
+
 /** The text of a line, in which web addresses are links. */
 function linked(text) {
   const p = el("p", "text");
   let at = 0;
-  for (const {0: url, index} of text.matchAll(/\bhttps?:\/\/\S*[^\s.,:;!?'")\]}>]/gi)) {
+  for (const {0: word, index} of text.matchAll(/\bhttps?:\/\/\S+/gi)) {
+    const url = withoutPunctuation(word);
     if (!URL.canParse(url)) continue;
     const a = el("a", "", url);
     a.href = url;
@@ -55,10 +68,9 @@ function show() {
   }
   $("my-name").textContent = chat.name;
   avatar(chat.name, $("my-avatar"));
-  const wanted = JSON.parse(sessionStorage.getItem("rooms") ?? "null") ?? ["lobby"];
-  for (const id of wanted) chat.join(id);
+  if (!chat.rooms.size) chat.join("lobby");
   const asked = new URLSearchParams(location.search).get("room");
-  open(roomOf(asked ?? "") || (sessionStorage.getItem("current") ?? wanted[0] ?? "lobby"));
+  open(roomOf(asked ?? "") || (sessionStorage.getItem("current") ?? "lobby"));
   $("text").focus();
 }
 
@@ -76,7 +88,7 @@ $("enter").addEventListener("submit", async e => {
 
 $("leave").addEventListener("click", () => {
   chat.leave();
-  sessionStorage.removeItem("rooms");
+  $("text").value = "";
   sessionStorage.removeItem("current");
   $("log").replaceChildren();
   show();
@@ -93,20 +105,21 @@ function roomOf(typed) {
 function open(id) {
   current = id;
   history.replaceState(null, "", `?room=${id}`); // a link to this room
-  chat.join(id);
+  const r = chat.join(id);
   sessionStorage.setItem("current", id);
-  remember();
-  chat.rooms.get(id).unread = 0;
+  r.read = Math.max(r.read, r.last);
+  chat.save();
+  $("text").value = r.draft;
+  fit();
   $("title").textContent = id;
   document.title = `${id} · Chat`;
   $("log").replaceChildren();
   drawRooms();
   drawMembers();
   drawTyping();
-  drawLines(true);
+  drawLines({opened: true});
+  $("rooms").querySelector("[aria-current]").scrollIntoView({block: "nearest", inline: "nearest"});
 }
-
-const remember = () => sessionStorage.setItem("rooms", JSON.stringify([...chat.rooms.keys()]));
 
 function roomItem(id) {
   const item = el("li"), button = el("button", "pick");
@@ -158,9 +171,18 @@ $("close-room").addEventListener("click", () => {
 
 const scroll = $("scroll");
 const atEnd = () => scroll.scrollHeight - scroll.scrollTop - scroll.clientHeight < 60;
-const toEnd = () => { scroll.scrollTop = scroll.scrollHeight; $("jump").hidden = true; };
+let following = true; // whether the view stays at the newest line
+const toEnd = () => { scroll.scrollTop = scroll.scrollHeight; following = true; hide($("jump"), true); };
 $("jump").addEventListener("click", toEnd);
-scroll.addEventListener("scroll", () => { if (atEnd()) $("jump").hidden = true; });
+scroll.addEventListener("scroll", () => { if ((following = atEnd())) hide($("jump"), true); });
+new ResizeObserver(() => following && toEnd()).observe(scroll); // for example, when a phone shows its keyboard
+
+/** Hides or shows a button of the message list, without losing the focus. */
+function hide(button, hidden) {
+  if (hidden && button === document.activeElement) scroll.focus();
+  button.hidden = hidden;
+}
+
 $("earlier").addEventListener("click", () => chat.earlier(current));
 
 /** A line as an item; the one before decides what it repeats. */
@@ -185,8 +207,8 @@ function item(l, before) {
 }
 
 /** Brings the log in line with what is known: lines in order, then what waits. */
-function drawLines(all = false) {
-  const r = chat.rooms.get(current), log = $("log"), stick = all || atEnd(), height = scroll.scrollHeight;
+function drawLines({opened = false, news = false} = {}) {
+  const r = chat.rooms.get(current), log = $("log"), stick = opened || atEnd(), height = scroll.scrollHeight;
   for (const p of log.querySelectorAll(".pending")) p.remove();
   const ids = [...r.lines.keys()].sort((a, b) => a - b);
   const there = new Map([...log.children].map(row => [Number(row.dataset.id), row]));
@@ -217,31 +239,30 @@ function drawLines(all = false) {
       row.classList.add("failed");
       const again = el("button", "quiet", "Send again");
       again.type = "button";
-      again.addEventListener("click", () => chat.again(r.id, p.key));
+      again.addEventListener("click", () => { chat.again(r.id, p.key); $("text").focus(); });
       note.append(" ", again);
     }
     row.querySelector(".body").append(note);
     log.append(row);
     before = {name: chat.name, at: p.at, id: p.key};
   }
-  $("earlier").hidden = !(r.first > 1);
+  hide($("earlier"), !(r.first > 1));
   $("empty").hidden = !(r.known && !r.lines.size && !r.pending.size);
   if (stick) toEnd();
   else if (top && log.firstElementChild?.dataset.id !== top) scroll.scrollTop += scroll.scrollHeight - height;
-  else $("jump").hidden = false;
+  else if (news) $("jump").hidden = false;
 }
 
 chat.addEventListener("lines", e => {
   const {room, fresh, old} = e.detail;
   if (room.id === current) {
-    drawLines();
+    room.read = room.last;
+    drawLines({news: !old && fresh.length > 0});
     drawTyping();
-    return;
-  }
-  if (!old && fresh.length) {
-    room.unread += fresh.length;
+  } else {
     drawRooms();
   }
+  chat.save();
 });
 
 // --- people ---------------------------------------------------------------
@@ -268,7 +289,7 @@ function drawMembers() {
 }
 
 chat.addEventListener("taken", () => notice(`${chat.name} is already here. If that is not you on another device, leave and join with another name.`));
-chat.addEventListener("members", e => { if (e.detail.room.id === current) { drawMembers(); drawLines(); } drawRooms(); });
+chat.addEventListener("members", e => { if (e.detail.room.id === current) drawMembers(); drawRooms(); });
 
 // On narrow screens, the member list overlays the messages.
 function showPeople(open) {
@@ -295,18 +316,22 @@ const text = $("text");
 let typedAt = 0;
 
 function fit() {
+  checkLength();
   text.style.setProperty("height", "auto");
   text.style.setProperty("height", `${Math.min(text.scrollHeight, 160)}px`);
 }
 
+/** Reports whether the draft can be sent, and shows the reason if it cannot. */
+function checkLength() {
+  const bytes = new TextEncoder().encode(text.value.trim()).length, fits = bytes <= maxText;
+  $("too-long").textContent = fits ? "" : `This message is too long: it has ${bytes} bytes, and the limit is ${maxText}.`;
+  return fits;
+}
+
 function submit() {
   const said = text.value.trim();
-  if (!said) return;
-  if (new TextEncoder().encode(said).length > 2000) {
-    notice("This message is too long. The limit is 2000 bytes.");
-    return;
-  }
-  text.value = "";
+  if (!said || !checkLength()) return;
+  text.value = chat.rooms.get(current).draft = "";
   typedAt = 0;
   fit();
   chat.say(current, said);
@@ -322,12 +347,17 @@ text.addEventListener("keydown", e => {
 });
 text.addEventListener("keypress", e => { if (e.key === "Enter" && !e.shiftKey) e.preventDefault(); }); // what keydown has sent
 text.addEventListener("input", () => {
+  chat.rooms.get(current).draft = text.value;
+  chat.save();
   fit();
   if (text.value && Date.now() - typedAt > 2_000) {
     typedAt = Date.now();
     chat.types(current);
   }
 });
+
+// Unsent lines survive a reload, but not closing the tab.
+addEventListener("beforeunload", e => { if ([...chat.rooms.values()].some(r => r.pending.size)) e.preventDefault(); });
 
 // --- the connection -------------------------------------------------------
 

@@ -17,7 +17,7 @@ import (
 func TestEachViewOfThePage(t *testing.T) {
 	c := newCluster(t, 3, 1000)
 	tab := browsertest.Start(t).Tab(t)
-	tab.Open(page(c.nodes[0]))
+	tab.Open(page(c.nodes[0]) + "#token=" + secret) // for the IDs of hot entities
 	settled(tab, 3)
 	// The page's own node tells what is hot on it; the cluster may still even out its shards.
 	hot := func() string {
@@ -66,9 +66,10 @@ func TestEachViewOfThePage(t *testing.T) {
 	tab.Click("#as-table")
 	tab.Wait(`document.querySelectorAll("#tables tbody tr").length === 3 && document.querySelector("#tables").textContent.includes("running")`)
 	tab.Screenshot("dashboard table")
+	tab.Click("#token")
 	for _, where := range []string{"localStorage.length", "sessionStorage.length", "document.cookie.length"} {
 		if n := browsertest.Eval[int](tab, where); n != 0 {
-			t.Errorf("got %s %d, want that the page keeps nothing unless a token is entered", where, n)
+			t.Errorf("got %s %d, want that the page keeps nothing without a token", where, n)
 		}
 	}
 }

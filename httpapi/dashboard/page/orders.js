@@ -122,7 +122,8 @@ function totalMoves(model, member, operation) {
     if (hosts(member)) share += rows.length / (open.filter(hosts).length + 1)
   }
   const missing = Math.round(share) - owned
-  return missing > 0 ? `Shards move in batches until the nodes are balanced. For an even share, ${name} needs about ${plural(missing, "shard")}.` : ""
+  if (missing <= 0) return ""
+  return `Shards move in batches until the nodes are balanced. For an even share, ${name} needs about ${plural(missing, "shard")}.`
 }
 
 const give = (o, dryRun) => order("cluster/members/" + encodeURIComponent(o.member.id), o.operation, dryRun)

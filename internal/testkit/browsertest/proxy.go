@@ -53,6 +53,6 @@ func StartProxy(tb testing.TB, addr string) *Proxy {
 	return p
 }
 
-// Lose makes the proxy respond with status 502 to matching requests, after the server has executed them. The function
+// Lose replaces the responses to matching requests with status 502, after the server has executed them. The function
 // match is called concurrently. If it is nil, no responses are lost.
 func (p *Proxy) Lose(match func(*http.Request) bool) { p.lose.Store(&match) }

@@ -7,7 +7,7 @@ func Windows() []View {
 	return []View{{Width: 390, Height: 720, Still: true}, {Width: 900, Height: 720, Still: true}, {Width: 1280, Height: 800, Still: true}}
 }
 
-// inWindow is a JavaScript expression that is true if an element with a selector and a text is entirely inside the window.
+// inWindow is a JavaScript expression that is true if a matching element is entirely inside the window.
 // It looks at both ends of the element, because a scrolling parent may clip it, and another element may cover it.
 const inWindow = `[...document.querySelectorAll(%q)].some((el) => {
 	const inside = (r) => r.top >= -1 && r.bottom <= innerHeight + 1 &&

@@ -4,6 +4,7 @@ package postgres_test
 
 import (
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"testing"
@@ -50,9 +51,11 @@ func TestWarningAboutEncoding(t *testing.T) {
 		{"LATIN1", "&client_encoding=UTF8", false},
 		{"UTF8", "&client_encoding=LATIN1", true},
 	} {
-		log := captureLog(t, journalWith(t, c.encoding)+c.parameter)
-		if got := strings.Contains(log, "journal move"); got != c.want {
-			t.Errorf("%s%s: got the log %q, want a warning = %t", c.encoding, c.parameter, log, c.want)
+		var log strings.Builder
+		cfg := postgres.Config{URL: journalWith(t, c.encoding) + c.parameter, Logger: slog.New(slog.NewTextHandler(&log, nil))}
+		succeed(t, open(t, cfg).Close())
+		if got := strings.Contains(log.String(), "journal move"); got != c.want {
+			t.Errorf("%s%s: got the log %q, want a warning = %t", c.encoding, c.parameter, &log, c.want)
 		}
 	}
 }

@@ -77,6 +77,9 @@ func (r *region) decodePeerRequest(m *MethodDef, raw, claim []byte) (any, error)
 		v, complete, err = m.decodeFields(raw)
 		return v, err
 	}, raw)
+	if jsondiff.IsMisfit(err) { // the method's other requests may leave the unknown fields empty, so they must not wait
+		err = skew.Mark(err, skew.ErrUnknownField)
+	}
 	if err != nil {
 		return request, err
 	}

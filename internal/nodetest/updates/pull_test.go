@@ -14,10 +14,12 @@ import (
 type (
 	plainOrder      struct{ Cents int }
 	discountedOrder struct{ Cents, Discount int }
+	tippedOrder     struct{ Cents, Tip int }
 )
 
 func (o plainOrder) price() int      { return o.Cents }
 func (o discountedOrder) price() int { return o.Cents - o.Discount }
+func (o tippedOrder) price() int     { return o.Cents + o.Tip }
 
 type order interface{ price() int }
 
@@ -98,6 +100,44 @@ func TestPulledShardStays(t *testing.T) {
 			time.Sleep(30 * time.Second)
 			if after := succeeds(fmt.Sprint(i)); after != before {
 				c.Errorf("entity %d has moved between the releases again", i)
+			}
+		}
+	})
+}
+
+// If a release adds one field and removes another, a call that waits for its field does not hold up calls without it.
+func TestWaitingFieldDelaysNoOtherCall(t *testing.T) {
+	first, _ := newTills[tippedOrder]("sell")
+	next, sell := newTills[discountedOrder]("sell")
+	first.Shards, next.Shards = 12, 12
+
+	run(t, first, func(c *holdfasttest.Cluster) {
+		c.Replace(0, next)
+
+		// The new node pulls shards until it has twice its share. After that, calls with the field fail.
+		failed := 0
+		for i := range 60 {
+			id := fmt.Sprint(i)
+			ctx, cancel := context.WithTimeout(c.Context(), 2*time.Second)
+			if _, err := sell.Ask(ctx, c.Node(0), id, discountedOrder{Cents: 2, Discount: 1}); err != nil {
+				failed++
+			}
+			cancel()
+			ask(c, 0, sell, id, discountedOrder{Cents: 1})
+		}
+		if failed == 0 {
+			c.Error("no call has waited")
+		}
+
+		transact := func(id string, q discountedOrder) error {
+			ctx, cancel := context.WithTimeout(c.Context(), 2*time.Second)
+			defer cancel()
+			return persistence.Transact(ctx, c.Node(0), sell.On(id, q, nil), sell.On(id+"-other", q, nil))
+		}
+		for i := range 20 {
+			_ = transact(fmt.Sprint(i), discountedOrder{Cents: 2, Discount: 1}) // it may fail, as above
+			if err := transact(fmt.Sprint(i), discountedOrder{Cents: 1}); err != nil {
+				c.Errorf("transaction without the field: %v", err)
 			}
 		}
 	})

@@ -8,14 +8,14 @@
 //
 //	go test -tags system -v ./internal/compat/generated -seeds 15 -shards 0 -explain
 //
-// Each difference from a perfect run has the form what/cause. Losses that a type has chosen with its handoff policy are
-// not reported. The causes are:
+// Each difference from a perfect run has the form what/cause. Losses that a type has chosen, with its handoff policy or
+// with OnStart, are not reported. The causes are:
 //
 //	broken             None of the following exceptions applies.
 //	steady             It has happened on a single node, without the change.
 //	backlog            The message and its queue take more than 4 s even without the change.
 //	deferred           The reply was deferred with Later, and the call has no command ID.
-//	timers-stay        The entity neither transfers its timers nor restarts them in OnStart.
+//	timers-stay        The type is durable, has HandoffDrop, or has an OnStart that does not restart its timers.
 //	sender-moved       One entity or daemon has sent the messages from two nodes.
 //	sender-exited      The node that sent the tell has stopped.
 //	handler-ran-again  The sending handler was retried.

@@ -117,7 +117,7 @@ func declareDurable[E any](w *world, t *persistence.Type[state, E], settings sha
 func (w *world) declareInMemory(typ int, settings sharding.Settings) entityType {
 	t := sharding.NewType[state](typeName(typ))
 	t.Settings = settings
-	if w.transfersTimers(typ) {
+	if w.setsTransferTimers(typ) {
 		reflect.ValueOf(t).Elem().FieldByName("TransferTimers").SetBool(true)
 	}
 	addressOf := func(id string) address {
@@ -130,7 +130,7 @@ func (w *world) declareInMemory(typ int, settings sharding.Settings) entityType 
 	if saves {
 		sharding.OnStop(t, func(_ context.Context, id string, s *state) { w.locked(func() { w.saved[addressOf(id)] = *s }) })
 	}
-	if saves || settings.Remember || w.rearms(typ) {
+	if w.hasOnStart(typ) {
 		sharding.OnStart(t, func(ctx context.Context, id string, s *state) error {
 			a, life := addressOf(id), sharding.Lifetime(ctx)
 			w.locked(func() {

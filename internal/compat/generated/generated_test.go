@@ -39,7 +39,8 @@ func TestPlannedChanges(t *testing.T) {
 	}
 }
 
-// With TransferTimers, each timer fires exactly once and never early. No exception applies.
+// If a type transfers its timers, by default or with TransferTimers, each one fires exactly once and never early. No
+// exception applies.
 func TestTimersInPlannedChanges(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(400))
 	timers := 0

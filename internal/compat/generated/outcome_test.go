@@ -52,7 +52,7 @@ func (w *world) differences(steady *world) map[string]int {
 		if !slices.Equal(log, w.final[a]) {
 			m := w.findInterrupted(a)
 			cause := w.backlogOrBroken(steady, m)
-			if kind := w.kinds[a.typ]; kind == "buffer" || kind == "drop" {
+			if kind := w.kinds[a.typ]; kind == "drop" || (kind == "default" && w.hasOnStart(a.typ)) {
 				cause = "policy"
 			}
 			add("lost-state", cause, m)
@@ -119,14 +119,14 @@ func (w *world) findCause(steady *world, m *message) string {
 	return w.backlogOrBroken(steady, m)
 }
 
-// backlogOrBroken excuses a message if it took longer than promisedTime even without the change. In-memory types with
-// HandoffTransfer are promised to survive a backlog, so only the time of the handler counts for their tells.
+// backlogOrBroken excuses a message if it took longer than promisedTime even without the change. In-memory types that
+// transfer their states are promised to survive a backlog, so only the time of the handler counts for their tells.
 func (w *world) backlogOrBroken(steady *world, m *message) string {
 	if m == nil {
 		return broken
 	}
 	t := steady.traces[m.n]
-	if w.kinds[m.to.typ] == "transfer" && m.how == "tell" {
+	if w.transfersState(m.to.typ) && m.how == "tell" {
 		t.sent = t.started
 	}
 	if max(t.finished, t.returned)-t.sent > promisedTime {

@@ -24,7 +24,7 @@ const (
 )
 
 var (
-	allKinds    = []string{"transfer", "transfer", "transfer", "events", "events", "state", "buffer", "saved", "drop"}
+	allKinds    = []string{"transfer", "transfer", "transfer", "events", "events", "state", "default", "saved", "drop"}
 	allChanges  = []string{"join", "leave", "restart", "update", "surge", "scale"}
 	allFeatures = []string{
 		"nested", "peers", "background", "ids", "tells", "self", "later", "timers", "rearm", "reminders",
@@ -107,6 +107,9 @@ func generate(seed uint64, without []string, movesTimers bool) *program {
 	}
 	if movesTimers {
 		p.kinds[0] = "transfer"
+		if seed%2 == 0 && !p.has["remember"] {
+			p.kinds[0] = "default"
+		}
 	}
 
 	p.shards = pick(r, 30, 100)
@@ -298,8 +301,23 @@ func (p *program) number(m *message) {
 // rearms reports whether the type keeps the deadlines of its timers in its state, and starts them again in OnStart.
 func (p *program) rearms(typ int) bool { return p.has["rearm"] && p.kinds[typ] == "transfer" }
 
-// transfersTimers reports whether the type sets TransferTimers, which older releases do not have.
+// hasOnStart reports whether an in-memory type has an OnStart function.
+func (p *program) hasOnStart(typ int) bool {
+	return p.kinds[typ] == "saved" || p.has["remember"] || p.rearms(typ)
+}
+
+// transfersState reports whether the states of an in-memory type must move with their shard.
+func (p *program) transfersState(typ int) bool {
+	return p.kinds[typ] == "transfer" || (p.kinds[typ] == "default" && !p.hasOnStart(typ))
+}
+
+// transfersTimers reports whether the timers of an in-memory type must move with its states.
 func (p *program) transfersTimers(typ int) bool {
+	return p.setsTransferTimers(typ) || (p.transfersState(typ) && !p.hasOnStart(typ))
+}
+
+// setsTransferTimers reports whether the type sets TransferTimers, which older releases do not have.
+func (p *program) setsTransferTimers(typ int) bool {
 	_, supported := reflect.TypeFor[sharding.Type[state]]().FieldByName("TransferTimers")
 	return supported && p.has["transfer-timers"] && p.kinds[typ] == "transfer"
 }

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/holdfast-go/holdfast/api"
+	"github.com/holdfast-go/holdfast/holdfasttest"
 	"github.com/holdfast-go/holdfast/httpapi"
 	"github.com/holdfast-go/holdfast/sharding"
 	"github.com/holdfast-go/holdfast/workflow"
@@ -175,4 +176,23 @@ func TestPostReadsProblemWithoutStatus(t *testing.T) {
 			t.Errorf("%s %s: got %v, want a final error with the code %q and the body", tt.kind, tt.body, err, tt.code)
 		}
 	}
+}
+
+func TestStoredRedirectOmitsPath(t *testing.T) {
+	pay := workflow.New("pay", func(ctx context.Context, w *workflow.Run, _ struct{}) (string, error) {
+		_, err := workflow.Step(ctx, w, "post", func(ctx context.Context) (struct{}, error) {
+			return api.Post[struct{}](ctx, "https://provider.test", "", nil)
+		})
+		if restored, ok := errors.AsType[*api.ServiceError](err); ok { // from the history
+			return restored.Detail, nil
+		}
+		return "", err
+	})
+
+	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 1, Entities: []sharding.Entity{pay}}, func(c *holdfasttest.Cluster) {
+		c.Serve("https://provider.test", http.RedirectHandler("https://other.test/SECRET", http.StatusFound))
+		if got, err := pay.Run(c.Context(), c, "1", struct{}{}); got != `the service is at "https://other.test"` {
+			c.Errorf("got %q, %v, want only the host", got, err)
+		}
+	})
 }

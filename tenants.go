@@ -1,6 +1,7 @@
 package holdfast
 
 import (
+	"context"
 	"errors"
 
 	"github.com/holdfast-go/holdfast/internal/record/mark"
@@ -10,10 +11,13 @@ import (
 type configChecker interface{ CheckConfig(c Config) error }
 
 // configureTenants connects the record of tenants to the store, and finds the entity types that cannot serve tenants.
-func (n *Node) configureTenants() {
+func (n *Node) configureTenants(ctx context.Context) error {
 	tenants := n.services.Tenants
-	if n.cfg.Journal != nil {
+	if n.store != nil {
 		tenants.Bind(mark.Tenants{Store: n.cfg.Journal, Cluster: n.cfg.Cluster})
+		if err := n.store.Retry(ctx, "cannot read the record of tenants, retrying", tenants.Probe); err != nil {
+			return storeCheckError(err)
+		}
 	}
 	if n.cfg.StrictTenants {
 		tenants.Note()
@@ -27,4 +31,5 @@ func (n *Node) configureTenants() {
 			tenants.Conflict = errors.Join(tenants.Conflict, checker.CheckConfig(withTenants))
 		}
 	}
+	return nil
 }

@@ -52,15 +52,19 @@ func TestPresenceAcrossNodes(t *testing.T) {
 			return marker.operations
 		}
 
-		if n := burst(func() error { return b.Refresh(ctx, "plain") }); n != 0 {
+		if n := burst(func() error { return b.Refresh(ctx, "plain", b.Now()) }); n != 0 {
 			t.Errorf("got %d reads for an ID without a slash, want none", n)
 		}
-		if n := burst(func() error { return b.Refresh(ctx, "a/1") }); n > 2 || b.Known() {
+		if n := burst(func() error { return b.Refresh(ctx, "a/1", b.Now()) }); n > 2 || b.Known() {
 			t.Errorf("got %d reads and Known = %v, want at most 2 and false", n, b.Known())
 		}
 
+		if n := burst(func() error { return b.Refresh(ctx, "a/1", 0) }); n != 0 {
+			t.Errorf("got %d reads for work that precedes the last read, want none", n)
+		}
+
 		marker.err = errors.New("unavailable")
-		if a.Record(ctx) == nil || a.Stored() || b.Refresh(ctx, "a/1") == nil {
+		if a.Record(ctx) == nil || a.Stored() || b.Refresh(ctx, "a/1", b.Now()) == nil {
 			t.Error("a failure of the store was ignored")
 		}
 
@@ -68,7 +72,7 @@ func TestPresenceAcrossNodes(t *testing.T) {
 		if n := burst(func() error { return a.Record(ctx) }); n != 1 {
 			t.Errorf("got %d writes, want 1", n)
 		}
-		if n := burst(func() error { return b.Refresh(ctx, "a/1") }); n != 1 || !b.Known() {
+		if n := burst(func() error { return b.Refresh(ctx, "a/1", b.Now()) }); n != 1 || !b.Known() {
 			t.Errorf("got %d reads and Known = %v, want 1 and true", n, b.Known())
 		}
 	})

@@ -137,6 +137,29 @@ func TestReplacedReaction(t *testing.T) {
 	})
 }
 
+// A reaction to another entity type cannot repeat the effects of a removed one, so it needs no confirmation.
+func TestReactionReplacedByOneForAnotherType(t *testing.T) {
+	inWorld(t, func(w *world) {
+		orders := persistence.NewType("order", func(n, _ int) int { return n })
+		place := persistence.Handle(orders, "place", func(int, struct{}) ([]int, error) { return []int{1}, nil }, func(n int) int { return n })
+		visits := persistence.NewType("visit", func(n, _ int) int { return n })
+		persistence.Query(visits, "read", func(n int, _ struct{}) (int, error) { return n, nil })
+		with := func(name string, source projection.Source[int]) holdfast.Config {
+			return release(orders, visits, projection.React(name, source, projection.FromNow(),
+				func(context.Context, sharding.Router, projection.Envelope[int]) error { return nil }))
+		}
+
+		w.deploy(with("mail", orders), func(ctx context.Context, n *holdfast.Node) {
+			must(place.Ask(ctx, n, "1", struct{}{}))
+			time.Sleep(10 * time.Second)
+		})
+		if err := w.try(with("letter", orders), nil); holdfast.ExitCode(err) != 13 {
+			w.Errorf("got %v for a renamed reaction, want the exit code 13", err)
+		}
+		w.deploy(with("count", visits), nil)
+	})
+}
+
 // A confirmation is needed once, and also applies to recent data, to other readers and to a rollback.
 func TestConfirmedChange(t *testing.T) {
 	inWorld(t, func(w *world) {

@@ -148,6 +148,16 @@ func TestGarbledValuesAreFound(t *testing.T) {
 	}
 }
 
+// The check applies to a transferred state too.
+func TestGarbledTransferIsRefused(t *testing.T) {
+	if err := encodeError(struct{ Price centsFromDollars }{5}, roundtrip.Transfer); err == nil {
+		t.Error("got no error")
+	}
+	if err := encodeError(normalizedLink{URL: "HTTPS://Shop.test/"}, roundtrip.Transfer); err != nil {
+		t.Errorf("got %v for a normalized value, want no error", err)
+	}
+}
+
 func TestHealthyValuesAreNotGarbled(t *testing.T) {
 	for _, v := range []any{
 		(*expandable)(nil),

@@ -12,6 +12,7 @@ import (
 	"github.com/holdfast-go/holdfast/httpapi"
 	"github.com/holdfast-go/holdfast/internal/cli"
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
+	"github.com/holdfast-go/holdfast/problems"
 	"github.com/holdfast-go/holdfast/sharding/placement"
 )
 
@@ -44,6 +45,19 @@ func TestIDsAreEscapedInTables(t *testing.T) {
 	for text, want := range map[string]string{"👩\u200d👧 <3": "\"👩\u200d👧 <3\"\n", "a\x01": "2 bytes: 6101\n"} {
 		if got := (content{Bytes: []byte(text)}).text(); got != want {
 			t.Errorf("%+q: got %+q, want %+q", text, got, want)
+		}
+	}
+}
+
+// A line break in an ID or an error could otherwise forge a line of the output, such as a suggested command.
+func TestLineBreaksAreEscaped(t *testing.T) {
+	const text = "a\nforged"
+	var report httpapi.ProblemReport
+	report.Problems = []problems.Problem{{What: text, Cause: text}}
+	workflow := httpapi.Workflow{ID: text, Why: text, Cancelled: true, Reason: text, NotUndone: []string{text}, Signals: []string{text}}
+	for _, got := range []string{statusText(&report), timeline(&workflow), shownRecord{Refusal: text}.String()} {
+		if strings.Contains(got, "\nforged") || !strings.Contains(got, `a\u000aforged`) {
+			t.Errorf("got %q, want escaped line breaks", got)
 		}
 	}
 }

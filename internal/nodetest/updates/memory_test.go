@@ -71,6 +71,39 @@ func TestStatesAndTimersMoveByDefault(t *testing.T) {
 	}
 }
 
+// A copy would separate the leader from its entry in Players, so that later commands would change only one of them.
+func TestSharedPointersMoveOnlyOnRequest(t *testing.T) {
+	type player struct{ Score int }
+	type game struct {
+		Players []*player
+		Leader  *player
+	}
+
+	for handoff, want := range map[sharding.Handoff]int{"": 0, sharding.HandoffTransfer: 1} {
+		typ := sharding.NewType[game]("game")
+		typ.Handoff, typ.Shards = handoff, 6
+		join := sharding.Handle(typ, "join", func(g *game, leads bool) (int, error) {
+			g.Players = append(g.Players, &player{})
+			if leads {
+				g.Leader = g.Players[0]
+			}
+			return len(g.Players) - 1, nil
+		})
+
+		run(t, typ, func(c *holdfasttest.Cluster) {
+			ask(c, 0, join, "shared", true)
+			ask(c, 0, join, "separate", false)
+			deploy(c)
+			if got := ask(c, 0, join, "shared", false); got != want {
+				c.Errorf("Handoff %q: got %d players with a shared pointer, want %d", handoff, got, want)
+			}
+			if got := ask(c, 0, join, "separate", false); got != 1 {
+				c.Errorf("Handoff %q: got %d players without a shared pointer, want 1", handoff, got)
+			}
+		})
+	}
+}
+
 func typeOf[S any](configure ...func(*sharding.Type[S])) sharding.Entity {
 	typ := sharding.NewType[S]("thing")
 	sharding.Query(typ, "get", func(S, int) (int, error) { return 0, nil })

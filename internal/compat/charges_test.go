@@ -123,7 +123,8 @@ func (c *chargeClients) start() (stop func()) {
 // requests are queries.
 func newChargeRequest(isSecond bool, ref string) chargeRequest {
 	charge := func(kind, field string, coupon, discount int) chargeRequest {
-		return chargeRequest{kind, "/charge", fmt.Sprintf(`{"ref":%q%s}`, ref, field), fmt.Sprintf("charge coupon=%d discount=%d", coupon, discount)}
+		text := fmt.Sprintf("charge coupon=%d discount=%d", coupon, discount)
+		return chargeRequest{kind, "/charge", fmt.Sprintf(`{"ref":%q%s}`, ref, field), text}
 	}
 
 	switch changed, heads := rand.IntN(100) < *changedPercent, rand.IntN(2) == 0; {

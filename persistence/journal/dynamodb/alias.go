@@ -2,6 +2,7 @@ package dynamodb
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -19,7 +20,9 @@ func splitAlias(a *journal.Append) (alias, rest journal.Append) {
 	return journal.Append{Stream: a.Stream, Token: a.Token, Expected: a.Expected, Command: a.Alias, Time: a.Time}, rest
 }
 
-// appendWithAlias writes two items, in the order that journal.Append prescribes. A transaction would cost twice as much.
+// appendWithAlias writes two items. An ordinary alias is written first, because a retry can pass it if the command is
+// missing, and a transaction would cost twice as much. A long-lived alias needs one: without its command it would
+// lose a webhook's message, and without the alias that message could run again.
 func (s *Store) appendWithAlias(ctx context.Context, a *journal.Append, checkToken func() error) (uint64, error) {
 	alias, rest := splitAlias(a)
 	if rest.Empty() {
@@ -28,21 +31,26 @@ func (s *Store) appendWithAlias(ctx context.Context, a *journal.Append, checkTok
 	if err := newWriting(&rest).checkSize(s.cfg.content); err != nil {
 		return 0, err
 	}
-	if a.Alias.Keep() == 0 {
-		if a.Command != nil { // a duplicate must not leave an alias that describes another request
-			if err := s.checkUnused(ctx, newWriting(&rest)); err != nil {
-				return 0, err
-			}
+	if a.Command != nil { // a duplicate must not leave an alias that describes another request
+		if err := s.checkUnused(ctx, newWriting(&rest)); err != nil {
+			return 0, err
 		}
+	}
+	if a.Alias.Keep() == 0 {
 		if _, err := s.append(ctx, &alias, checkToken); err != nil {
 			return 0, err
 		}
 		return s.append(ctx, &rest, checkToken)
 	}
 
-	if err := s.checkUnused(ctx, newWriting(&alias)); err != nil {
+	switch err := s.appendAtomic(ctx, []journal.Append{alias, rest}); {
+	case err == nil:
+		return a.Expected + uint64(len(a.Events)), nil
+	case !errors.Is(err, errors.ErrUnsupported):
 		return 0, err
 	}
+
+	// The emulator dynalite has no transactions, so the alias is written last, as journal.Append prescribes.
 	seq, err := s.append(ctx, &rest, checkToken)
 	if err != nil {
 		return 0, err

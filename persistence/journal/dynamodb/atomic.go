@@ -33,7 +33,11 @@ func (s *Store) AppendAtomic(ctx context.Context, batch []journal.Append) error 
 		return err
 	}
 	defer leave()
-	batch = splitAliases(batch)
+	return s.appendAtomic(ctx, splitAliases(batch))
+}
+
+// appendAtomic writes a batch without aliases.
+func (s *Store) appendAtomic(ctx context.Context, batch []journal.Append) error {
 	if err := journal.CheckAtomic(batch); err != nil || len(batch) == 0 {
 		return err
 	}

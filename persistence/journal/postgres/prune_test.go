@@ -107,3 +107,49 @@ func TestPruningWithManyKeptRecords(t *testing.T) {
 		t.Errorf("pruning read %d index entries, want one pass over %d kept records", read, kept)
 	}
 }
+
+// A running store obeys a longer period that another process records later, and a renewal restarts that period.
+func TestRecordedRetention(t *testing.T) {
+	const day = 24 * time.Hour
+	schema := freshSchema(t)
+	s := closing(t, open(t, postgres.Config{Schema: schema}))
+	prune := s.Pruning()
+	succeed(t, open(t, postgres.Config{Schema: schema, Retention: 7 * day}).Close())
+
+	// Neither a shorter period nor a reader's period replaces the recorded one.
+	succeed(t, open(t, postgres.Config{Schema: schema, Retention: time.Hour}).Close())
+	succeed(t, open(t, postgres.Config{Schema: schema, Retention: 9 * day, ReadOnly: true}).Close())
+	later := open(t, postgres.Config{Schema: schema})
+	if got := later.Retention(); got != 7*day {
+		t.Errorf("got the period %v, want the recorded %v", got, 7*day)
+	}
+	succeed(t, later.Close())
+
+	records := []struct {
+		id   string
+		age  time.Duration
+		want bool
+	}{
+		{"expired", 8 * day, false},
+		{"renewed", 8 * day, true},
+		{"recorded", 6 * day, true},
+	}
+	token, stream := claimed(t, s, 1), journal.Stream{Shard: account, ID: "a"}
+	for _, r := range records {
+		a := adding(token, stream.ID, 0)
+		a.Command, a.Time = &journal.Command{ID: r.id}, time.Now().Add(-r.age)
+		mustAppend(t, s, a)
+	}
+	succeed(t, s.RenewCommand(t.Context(), stream, "renewed"))
+
+	for rounds := 0; prune(t.Context()); rounds++ {
+		if rounds > 100 {
+			t.Fatal("pruning does not finish")
+		}
+	}
+	for _, r := range records {
+		if _, found, err := s.Command(t.Context(), stream, r.id); found != r.want || err != nil {
+			t.Errorf("%s: got %t, %v, want %t", r.id, found, err, r.want)
+		}
+	}
+}

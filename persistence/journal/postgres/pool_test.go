@@ -178,6 +178,7 @@ func TestSpareArbiterConnectionIsShared(t *testing.T) {
 	schema, admin, watch := freshSchema(t), session(t), session(t)
 	s := openLimited(t, 10, postgres.Config{Schema: schema})
 	token := claimed(t, s, 1)
+	s.Pruning() // the pruner also reads the claim rows, and would be a third blocked call
 
 	// Open both connections for the claim rows, and remove all others.
 	execOn(t, admin, "BEGIN; LOCK "+quoted(schema, "claim"))

@@ -68,6 +68,8 @@ func TestPossibleTypeRenameIsLogged(t *testing.T) {
 			cfg := holdfast.Config{
 				Cluster: "bank", Journal: store, Host: "127.0.0.1", ClusterPort: -1, ManagementPort: -1,
 				Logger: slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn})),
+				// Otherwise the node would not start, because the types resemble each other.
+				AcceptChanges: []string{"account/type:acount=account"},
 			}
 			var add []sharding.Method[int, int]
 			for _, name := range names {

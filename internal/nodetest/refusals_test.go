@@ -3,6 +3,7 @@ package nodetest_test
 import (
 	"context"
 	"slices"
+	"strconv"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -50,8 +51,12 @@ func TestUnnoticedRefusalsKeepOneOwner(t *testing.T) {
 			nodes := startClusterWith(t, l, 3, newBank(), memory.New(), func(c *holdfast.Config) { c.Entities = []sharding.Entity{desks, workers} })
 			time.Sleep(30 * time.Second) // the shards are balanced
 			old = nodes[victim]
-			id := "x"
-			for ; ; id += "x" {
+			var id string
+			for i := 0; ; i++ {
+				if i == 1000 {
+					t.Fatalf("node %d has no entities", victim)
+				}
+				id = strconv.Itoa(i)
 				got, err := owner.Ask(within(t, time.Second), old, id, false)
 				if err != nil {
 					t.Fatal(err)

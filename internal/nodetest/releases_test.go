@@ -69,6 +69,8 @@ func TestStartReportsDataUnreadableAfterRollback(t *testing.T) {
 // silentStore does not answer requests about releases.
 type silentStore struct{ journal.Journal }
 
+func (s silentStore) Unwrap() journal.Journal { return s.Journal }
+
 func (s silentStore) ReadClaim(ctx context.Context, name string) (journal.Claim, error) {
 	if strings.Contains(name, "releases/") {
 		<-ctx.Done()

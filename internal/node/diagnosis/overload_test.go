@@ -52,7 +52,7 @@ func TestOverloadByKeyedRequestsIsReported(t *testing.T) {
 	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 1, Entities: []sharding.Entity{meters}}, func(c *holdfasttest.Cluster) {
 		m := api.New(c.Node(0))
 		m.Caller = func(*http.Request) (api.Caller, error) { return api.Caller{User: "anna"}, nil }
-		api.Handle(m, "POST /meters/{id}", add)
+		api.HandleFunc(m, "POST /meters/{id}", add.Ask) // a function needs the request log
 		c.Overload(40, 10*time.Second)
 		for i := range 800 {
 			c.Go(func(ctx context.Context) {

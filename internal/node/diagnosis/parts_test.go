@@ -245,14 +245,15 @@ func TestUnloadableEntityIsReported(t *testing.T) {
 			c.Errorf("got %+v, want the entity and the reason", p)
 		}
 
-		c.Go(func(ctx context.Context) { // it waits for a release that can read the entity, not for an owner
+		c.Go(func(ctx context.Context) {
 			ctx, cancel := context.WithTimeout(ctx, soon)
 			defer cancel()
 			_, _ = read.Ask(ctx, c, "zoe", "y")
 		})
 		pause(soon - time.Second)
-		if r := c.Node(0).Problems(context.Background()); len(r.Problems) != 1 || len(r.Past) > 0 {
-			c.Errorf("got %s, past %s, want only that the entity cannot be loaded", kinds(r.Problems), kinds(r.Past))
+		named(c, 0, problems.EventsUnreadable)
+		if r := c.Node(0).Problems(context.Background()); len(r.Problems) != 2 || len(r.Past) > 0 {
+			c.Errorf("got %s, past %s, want only that the entity and its events cannot be read", kinds(r.Problems), kinds(r.Past))
 		}
 
 		for i := range 3 {

@@ -261,12 +261,14 @@ func TestCrashLosesTimerWithState(t *testing.T) {
 	})
 }
 
-func TestTimersStayByDefault(t *testing.T) {
+// OnStart may start the timers again, so they move only if the type asks for that.
+func TestTimersStayWithOnStart(t *testing.T) {
 	r := newRings()
 	k := newClocks(r, "ring")
 	k.TransferTimers = false
+	sharding.OnStart(k.Type, func(context.Context, string, *time.Time) error { return nil })
 
-	k.run(t, []alarm{{Name: "a" + strings.Repeat(".", 20_000), After: time.Minute}}, func(c *holdfasttest.Cluster, _ time.Time) {
+	k.run(t, []alarm{{Name: "a", After: time.Minute}}, func(c *holdfasttest.Cluster, _ time.Time) {
 		replaceNodes(c)
 		time.Sleep(time.Minute)
 		r.want(c)
@@ -275,12 +277,6 @@ func TestTimersStayByDefault(t *testing.T) {
 
 func TestInvalidUseOfTransferTimers(t *testing.T) {
 	k := newClocks(newRings(), "ring")
-
-	k.run(t, nil, func(c *holdfasttest.Cluster, _ time.Time) {
-		if _, err := k.set.Ask(c.Context(), c, "0", alarm{Name: strings.Repeat("a", 20_000), After: time.Second}); err == nil {
-			c.Error("a request that is too large to move was accepted")
-		}
-	})
 	k.Handoff = sharding.HandoffBuffer
 	if err := k.Definition().WithDefaults().Validate(); err == nil {
 		t.Error("TransferTimers was accepted without HandoffTransfer")

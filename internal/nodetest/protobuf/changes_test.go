@@ -23,7 +23,7 @@ import (
 // These places can have a wrong result. docs/how-to/use-grpc-and-protobuf.md lists them, and each remedy is a separate
 // place that must always be right.
 const (
-	inSnapshot = "snapshot"         // check-store also fails
+	inSnapshot = "snapshot"         // only check-store fails, because a node replays the events
 	inStruct   = "in-memory struct" // the type also gets a warning; see TestWarnings
 	inStep     = "Step"
 )
@@ -102,7 +102,7 @@ func deployRelease(t *testing.T, from, to release, sent proto.Message, want outc
 		c.Replace(0, to.entities...)
 		c.Replace(1, to.entities...)
 		for place, right := range to.check(c, sent) {
-			if right == slices.Contains(want.wrong, place) {
+			if right == (place != inSnapshot && slices.Contains(want.wrong, place)) {
 				c.Errorf("%s: got right = %t, want %t", place, right, !right)
 			}
 		}

@@ -375,7 +375,11 @@ func TestBadRequestsAreRefused(t *testing.T) {
 			f := newFake()
 			resp, body := send(t, newAPI(t, f), tt.method, tt.path, tt.body, tt.headers...)
 			got := readProblem(t, resp, body)
-			if want := (problem{Status: tt.status, Code: tt.code, Field: tt.field}); got != want {
+			want := problem{Status: tt.status, Code: tt.code, Field: tt.field}
+			if tt.method != "GET" && (tt.code == "no-such-route" || tt.code == "method-not-allowed") {
+				want.MayHaveRun = true // another release may have had the route, and the request has a key
+			}
+			if got != want {
 				t.Errorf("got %+v (%s), want %+v", got, body, want)
 			}
 			if len(f.accounts) > 0 {

@@ -112,7 +112,7 @@ stores_moto() {
 dynamodb_tests_and_bank() {
 	CGO_ENABLED=1 go test -count=1 -v -race -tags dynamodb -timeout 10m ./cmd/demo-bank/internal/statement &&
 		go test -count=1 -v -tags compat,dynamodb -timeout 60m -run DynamoDB ./internal/compat &&
-		go test -count=1 -tags dynamodb -run DynamoDB ./cmd/holdfast &&
+		go test -count=1 -tags dynamodb -run DynamoDB ./cmd/holdfast ./api &&
 		CGO_ENABLED=1 go test -count=1 -v -race -tags dynamodb -timeout 40m -run 'OnTheService|SurviveKill' ./persistence/journal/dynamodb &&
 		go test -count=1 -v -tags dynamodb -timeout 40m -run 'ForYears$' ./persistence/journal/dynamodb &&
 		HOLDFAST_TEST_IDLE=1h go test -count=1 -v -tags dynamodb,system -timeout 40m -run '^TestCostOfCluster$|^TestCostOfWorkflows$' ./persistence/journal/dynamodb

@@ -115,7 +115,7 @@ func TestCommandIDsSideBySide(t *testing.T) {
 }
 
 // The latest release recognizes the retries of a store that this release has started, although no transition has prepared for it.
-func TestCommandIDsAfterRollback(t *testing.T) {
+func TestCommandIDsAtTheRelease(t *testing.T) {
 	now, before := serviceOf(t, root, "tills"), serviceOf(t, latest(t).checkout(t), "tills")
 	for name, flags := range map[string][]string{"owned": nil, "scoped": {"--scoped"}} {
 		t.Run(name, func(t *testing.T) {
@@ -132,7 +132,7 @@ func TestCommandIDsAfterRollback(t *testing.T) {
 }
 
 // A retry is refused if the update from the latest release also changes the kind of its route.
-func TestRouteChangesWithUpdate(t *testing.T) {
+func TestRouteChangesSideBySide(t *testing.T) {
 	now, before := serviceOf(t, root, "tills"), serviceOf(t, latest(t).checkout(t), "tills")
 	for _, scheme := range [][]string{nil, {"--scoped"}} {
 		for _, kinds := range [][2][]string{{nil, {"--swapped"}}, {{"--swapped"}, nil}} {

@@ -59,3 +59,20 @@ func TestUnknownFieldIsReportedWithoutKeys(t *testing.T) {
 		}
 	})
 }
+
+// A pointer to false is set, although its JSON looks like an empty field.
+func TestPointerToZeroIsSet(t *testing.T) {
+	type optOut struct {
+		Cents  int64
+		Memo   string
+		Notify *bool
+	}
+	old, _ := jsonReleases()
+	next := newBilling(func(q optOut) int64 {
+		if q.Notify != nil {
+			return 1
+		}
+		return q.Cents
+	})
+	testNewField(t, old.entities(), next, optOut{Cents: 3, Notify: new(false)}, optOut{Cents: 3})
+}

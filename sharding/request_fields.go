@@ -20,6 +20,7 @@ func (m *MethodDef) programRequest(raw []byte, request any) skew.Request {
 	if m.message != nil && isDefault(m.codec) {
 		q.Message = m.message
 	}
+	q.Plain = m.message == nil && m.symmetric && isDefault(m.codec)
 	return skew.Open(m, q)
 }
 
@@ -36,7 +37,7 @@ func (r *region) hasProgramRequests(m *MethodDef) bool {
 func (r *Regions) claimFields(m *MethodDef, raw []byte, request any) skew.Claim {
 	if isDefault(m.codec) && !skew.HasEnvelope(m) {
 		switch {
-		case m.message == nil && m.symmetric:
+		case m.message == nil && m.symmetric && (!m.hasOptionals || !r.mixedPrograms.Load()):
 			return ""
 		case m.message != nil && !r.mixedPrograms.Load():
 			// The fields of a newer client are not listed. If another program joins while the call waits, it may

@@ -1,6 +1,7 @@
 package skew
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,6 +15,9 @@ import (
 //
 // A JSON request has a Claim only if its type writes members that it does not read. That Claim is "-", followed by a
 // space and a quoted path for each of them, as in `- "login.hasPassword"`.
+//
+// A JSON request of a type without its own JSON methods has another Claim if it sets pointer fields. That Claim is "+",
+// followed by a line for each of their paths.
 type Claim string
 
 // maxClaim is the maximum length of a Claim in bytes. A request with more exceptions gets the empty Claim.
@@ -53,6 +57,28 @@ func claimUnread(paths []string) Claim {
 	}
 	return c
 }
+
+// claimOptionals returns the Claim for a JSON request that sets pointer fields. It lists as many as fit.
+func claimOptionals(paths []string) (c Claim) {
+	for _, path := range paths {
+		if len(c)+len(path)+2 <= maxClaim {
+			c = cmp.Or(c, "+") + Claim("\n"+path)
+		}
+	}
+	return c
+}
+
+// optionals returns the sorted paths of the pointer fields that the caller has set.
+func (c Claim) optionals() []string {
+	list, ok := strings.CutPrefix(string(c), "+\n")
+	if !ok {
+		return nil
+	}
+	return slices.Sorted(strings.SplitSeq(list, "\n"))
+}
+
+// HasOptionals reports whether the Claim lists pointer fields.
+func (c Claim) HasOptionals() bool { return strings.HasPrefix(string(c), "+") }
 
 // IsForMessage reports whether the Claim belongs to a protobuf encoding.
 func (c Claim) IsForMessage() bool { return strings.HasPrefix(string(c), "*") }

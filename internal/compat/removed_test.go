@@ -28,8 +28,13 @@ func announcedRemovals(t *testing.T) (all removals) {
 // includeName reports whether a line of api.txt is about a removed name, or about a member of a removed type. The changelog
 // omits the package's directory, and may omit its name before a type's member, as in "Config.StrictRequests".
 func (r removals) includeName(line string) bool {
-	name := strings.NewReplacer("(*", "", ").", ".").Replace(strings.Fields(line)[1])
-	name, _, _ = strings.Cut(strings.TrimPrefix(name, "("), "(")
+	words := strings.Fields(line)
+	name := strings.Trim(words[1], "(*)")
+	if words[0] == "method" {
+		name += "." + words[2]
+	}
+	name, _, _ = strings.Cut(name, "(")
+
 	name = "." + strings.ReplaceAll(name, "/", ".") + "."
 	return slices.ContainsFunc(r, func(removed string) bool {
 		return strings.Contains(removed, ".") && strings.Contains(name, "."+removed+".")
@@ -48,8 +53,8 @@ func TestRemovalsMatchWholeNames(t *testing.T) {
 		"field holdfast.Config.StrictTenants bool": false,
 		"type api.Old is struct":                   true,
 		"field api.Old.Name string":                true,
-		"method (*api.Mux).Gone(int) error":        true,
-		"method (*api.Mux).Handle(api.Old)":        false,
+		"method (*api.Mux) Gone(int) error":        true,
+		"method (*api.Mux) Handle(api.Old)":        false,
 	} {
 		if got := r.includeName(line); got != want {
 			t.Errorf("%s: got %v, want %v", line, got, want)

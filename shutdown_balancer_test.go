@@ -3,10 +3,13 @@ package holdfast
 import (
 	"context"
 	"net/http"
+	"path/filepath"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/holdfast-go/holdfast/bootstrap/platform"
+	"github.com/holdfast-go/holdfast/cluster/member"
 	"github.com/holdfast-go/holdfast/internal/sim/memnet"
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
@@ -19,16 +22,23 @@ func TestShutdownWithPollingClient(t *testing.T) {
 		stopping int           // the number of nodes that stop
 		pollFor  time.Duration // from the start of the shutdown
 		want     time.Duration // until the port closes
+		inPod    bool
 	}{
-		{"whole cluster", 3, time.Hour, 2 * time.Second},
-		{"one node", 1, time.Hour, 12 * time.Second},
-		{"slow load balancer", 1, 7 * time.Second, 9 * time.Second},
+		{"whole cluster", 3, time.Hour, 2 * time.Second, false},
+		{"one node", 1, time.Hour, 12 * time.Second, false},
+		{"slow load balancer", 1, 7 * time.Second, 9 * time.Second, false},
+		{"very slow load balancer on Kubernetes", 1, 25 * time.Second, 27 * time.Second, true},
+		{"whole cluster on Kubernetes", 3, time.Hour, 2 * time.Second, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 				nodes := startThree(t, l, func(cfg *Config) {
 					cfg.DrainIdle = 2 * time.Second
 					cfg.HTTP = &HTTP{Addr: "127.0.0.1:0", Handler: func(*Node) http.Handler { return http.NotFoundHandler() }}
+					if c.inPod {
+						cfg.Pod = &platform.Pod{Name: "shop", StopTimeout: 2 * time.Minute, TerminationLog: filepath.Join(t.TempDir(), "log")}
+						cfg.BindHost, cfg.Evidence = "127.0.0.1", noEvidence{}
+					}
 				})
 				var wg sync.WaitGroup
 				began := time.Now()
@@ -52,6 +62,11 @@ func TestShutdownWithPollingClient(t *testing.T) {
 		})
 	}
 }
+
+// noEvidence never proves that a node has stopped.
+type noEvidence struct{}
+
+func (noEvidence) Stopped(context.Context, []member.Node) ([]member.NodeID, error) { return nil, nil }
 
 // poll sends requests to addr, each on a new connection, until the duration has passed or a request fails.
 func poll(t *testing.T, l *memnet.LAN, addr string, duration time.Duration) {

@@ -38,6 +38,13 @@ func TestNewLinesAreInWindow(t *testing.T) {
 	fillsRoom(t, ben, proxy.URL)
 	joins(t, anna, proxy.URL, "Anna")
 
+	// The list stays at its end if it shrinks while a scroll event is pending.
+	const list = `document.querySelector("#scroll")`
+	anna.See(".text", "Line 15,")
+	browsertest.Eval[bool](anna, list+`.scrollTop -= 5, `+list+`.style.setProperty("max-height", "200px"), true`)
+	anna.See(".text", "Line 15,")
+	browsertest.Eval[bool](anna, list+`.style.removeProperty("max-height"), true`)
+
 	for _, window := range browsertest.Windows() {
 		anna.View(window)
 		anna.See(".line:last-child .text", "")

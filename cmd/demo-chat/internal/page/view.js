@@ -174,8 +174,16 @@ const atEnd = () => scroll.scrollHeight - scroll.scrollTop - scroll.clientHeight
 let following = true; // whether the view stays at the newest line
 const toEnd = () => { scroll.scrollTop = scroll.scrollHeight; following = true; hide($("jump"), true); };
 $("jump").addEventListener("click", toEnd);
-scroll.addEventListener("scroll", () => { if ((following = atEnd())) hide($("jump"), true); });
-new ResizeObserver(() => following && toEnd()).observe(scroll); // for example, when a phone shows its keyboard
+
+// The list is resized, for example, when a phone shows its keyboard. A scroll event can arrive before the observer has
+// run, and does not mean that the user has left the newest line.
+const size = () => `${scroll.offsetWidth}x${scroll.offsetHeight}`;
+let observed = "";
+scroll.addEventListener("scroll", () => { if (size() === observed && (following = atEnd())) hide($("jump"), true); });
+new ResizeObserver(() => {
+  observed = size();
+  if (following) toEnd();
+}).observe(scroll);
 
 /** Hides or shows a button of the message list, without losing the focus. */
 function hide(button, hidden) {

@@ -23,7 +23,8 @@ func TestAliasWithFailedWrite(t *testing.T) {
 				if op != "PutItem" && op != "TransactWriteItems" {
 					return nil
 				}
-				if writes++; writes > allowed {
+				writes++
+				if writes > allowed {
 					return &smithy.GenericAPIError{Code: "AccessDeniedException"}
 				}
 				return nil

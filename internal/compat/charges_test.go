@@ -70,7 +70,7 @@ func (f *fleet) killFirst() {
 	if err := victim.cmd.Process.Kill(); err != nil {
 		f.t.Fatal(err)
 	}
-	<-victim.ended
+	<-victim.ended //nolint:errcheck // it was killed
 }
 
 // chargeClients send requests to the program charges, and record their results.
@@ -149,7 +149,7 @@ func (c *chargeClients) send(ctx context.Context, ref string) {
 
 	r, path := newChargeRequest(n.program == c.second, ref), fmt.Sprint("/accounts/", rand.IntN(chargeAccounts))
 	count := c.count(r.kind)
-	_, err := exchange(c.t, &c.client, n.service()+path+r.route, r.body)
+	_, err := exchange(c.t, &c.client, n.service()+path+r.route, r.body) //nolint:contextcheck // the reply is awaited after ctx ends
 
 	c.results.Lock()
 	defer c.results.Unlock()

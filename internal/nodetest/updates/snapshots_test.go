@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"google.golang.org/protobuf/proto"                  //nolint:depguard // as users have them
-	"google.golang.org/protobuf/types/known/durationpb" //nolint:depguard // as users have them
-	"google.golang.org/protobuf/types/known/wrapperspb" //nolint:depguard // as users have them
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/holdfast-go/holdfast/holdfasttest"
 	"github.com/holdfast-go/holdfast/persistence"
@@ -130,7 +130,7 @@ func TestChangedApplyIsFoundAndReported(t *testing.T) {
 		for i := range 20 {
 			c.Go(func(context.Context) {
 				defer func() { done <- struct{}{} }()
-				fixed.want(c, fmt.Sprint(i), 5)
+				fixed.want(c, fmt.Sprint(i), 5) //nolint:contextcheck // c has the context
 			})
 		}
 		for range 20 {

@@ -47,5 +47,5 @@ func ask[Q, R any](c *holdfasttest.Cluster, node int, m sharding.Method[Q, R], i
 // reports waits until the nodes have noticed the last change, and returns whether the cluster has a problem.
 func reports(c *holdfasttest.Cluster, kind problems.Kind) bool {
 	time.Sleep(15 * time.Second)
-	return slices.ContainsFunc(c.Node(0).Problems(c.Context()).List.Problems, func(p problems.Problem) bool { return p.Kind == kind })
+	return slices.ContainsFunc(c.Node(0).Problems(c.Context()).Problems, func(p problems.Problem) bool { return p.Kind == kind })
 }

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"google.golang.org/protobuf/types/known/durationpb" //nolint:depguard // as users have them
-	"google.golang.org/protobuf/types/known/wrapperspb" //nolint:depguard // as users have them
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/holdfasttest"
@@ -137,7 +137,7 @@ func TestUnsetFieldsOfInput(t *testing.T) {
 	old, next := newCheckouts(plainOrder.price), newCheckouts(func(o datedOrder) int { return o.Cents })
 	run(t, old, func(c *holdfasttest.Cluster) {
 		c.Replace(0, next)
-		for _, id := range strings.Fields("a b c d") {
+		for id := range strings.FieldsSeq("a b c d") {
 			check(c, next.Start(c.Context(), c.Node(0), id, datedOrder{Cents: 50}))
 			check(c, workflow.Signal[datedOrder]("order").Send(c.Context(), c.Node(0), next, id, datedOrder{Cents: 50}))
 			if got := result(c, next, id); got != 100 {

@@ -5,11 +5,11 @@ import (
 	"net"
 	"os"
 
-	"github.com/holdfast-go/holdfast/cluster"
 	"github.com/holdfast-go/holdfast/httpapi"
+	"github.com/holdfast-go/holdfast/internal/cluster"
 	"github.com/holdfast-go/holdfast/internal/node/environment"
 	"github.com/holdfast-go/holdfast/internal/record/builds"
-	"github.com/holdfast-go/holdfast/remote"
+	"github.com/holdfast-go/holdfast/internal/remote"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 

@@ -23,6 +23,7 @@ import (
 	sdk "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
+	"github.com/holdfast-go/holdfast/internal/protocol/placement"
 	"github.com/holdfast-go/holdfast/internal/sim/memnet"
 	"github.com/holdfast-go/holdfast/internal/testkit/patienttest"
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
@@ -32,7 +33,6 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal/sqlite"
 	"github.com/holdfast-go/holdfast/persistence/projection"
 	"github.com/holdfast-go/holdfast/sharding"
-	"github.com/holdfast-go/holdfast/sharding/placement"
 	"github.com/holdfast-go/holdfast/workflow"
 )
 

@@ -8,12 +8,12 @@ import (
 	"log/slog"
 
 	"github.com/holdfast-go/holdfast/bootstrap/kubepod"
-	"github.com/holdfast-go/holdfast/cluster"
 	"github.com/holdfast-go/holdfast/cluster/member"
 	"github.com/holdfast-go/holdfast/coordinatedshutdown"
-	"github.com/holdfast-go/holdfast/internal/call/handover"
+	"github.com/holdfast-go/holdfast/internal/cluster"
 	"github.com/holdfast-go/holdfast/internal/platform/ecslink"
-	"github.com/holdfast-go/holdfast/sharding/placement"
+	"github.com/holdfast-go/holdfast/internal/protocol/placement"
+	"github.com/holdfast-go/holdfast/internal/wiring/handover"
 )
 
 // withPlatformDefaults returns the configuration with defaults from the ECS task or the Kubernetes pod.

@@ -14,9 +14,9 @@ import (
 
 	"github.com/holdfast-go/holdfast/bootstrap"
 	"github.com/holdfast-go/holdfast/bootstrap/discovery/static"
-	"github.com/holdfast-go/holdfast/cluster"
 	cs "github.com/holdfast-go/holdfast/coordinatedshutdown"
 	"github.com/holdfast-go/holdfast/httpapi"
+	"github.com/holdfast-go/holdfast/internal/cluster"
 	"github.com/holdfast-go/holdfast/internal/sim/memnet"
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"

@@ -154,7 +154,7 @@ step_aws() {
 
 aws_tests() {
 	AWS_ENDPOINT_URL=$1 AWS_REGION=eu-west-1 AWS_DEFAULT_REGION=eu-west-1 AWS_ACCESS_KEY_ID=test AWS_SECRET_ACCESS_KEY=test \
-		go test -count 1 -p 1 -tags aws -timeout 30m ./bootstrap/ecstask ./chaos/onecs ./deploy/ecs
+		go test -count 1 -p 1 -tags aws -timeout 30m ./bootstrap/ecstask ./internal/chaos/onecs ./deploy/ecs
 }
 
 # Runs the benchmark comparison with Apache Pekko, which is installed from Maven Central. It takes about five

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"unsafe"
 
-	"github.com/holdfast-go/holdfast/internal/httpresponse"
+	"github.com/holdfast-go/holdfast/internal/server/httpresponse"
 )
 
 // derivation holds the differences between a Mux and the one that New has returned.

@@ -18,7 +18,7 @@ import (
 	"github.com/coder/websocket"
 
 	"github.com/holdfast-go/holdfast/httpapi"
-	"github.com/holdfast-go/holdfast/internal/call/connections"
+	"github.com/holdfast-go/holdfast/internal/server/connections"
 	"github.com/holdfast-go/holdfast/internal/wait"
 	"github.com/holdfast-go/holdfast/sharding"
 )

@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"github.com/holdfast-go/holdfast/internal/call/failures"
-	"github.com/holdfast-go/holdfast/internal/call/services"
+	"github.com/holdfast-go/holdfast/internal/wiring/services"
 )
 
 // recordOutcome records a handled message, or the server error that closes the socket, for the node's list of problems.

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/net/http/httpguts"
 
 	"github.com/holdfast-go/holdfast/httpapi"
-	"github.com/holdfast-go/holdfast/internal/httpresponse"
+	"github.com/holdfast-go/holdfast/internal/server/httpresponse"
 )
 
 // checkHandshake validates a handshake without accepting it.

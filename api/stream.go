@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/httpapi"
-	"github.com/holdfast-go/holdfast/internal/call/connections"
 	"github.com/holdfast-go/holdfast/internal/call/scope"
+	"github.com/holdfast-go/holdfast/internal/server/connections"
 	"github.com/holdfast-go/holdfast/internal/wait"
 	"github.com/holdfast-go/holdfast/sharding"
 )

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/net/http/httpguts"
 	"golang.org/x/net/publicsuffix"
 
-	"github.com/holdfast-go/holdfast/internal/httpresponse"
+	"github.com/holdfast-go/holdfast/internal/server/httpresponse"
 	"github.com/holdfast-go/holdfast/internal/wait"
 )
 

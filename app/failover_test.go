@@ -10,9 +10,9 @@ import (
 
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/app"
-	"github.com/holdfast-go/holdfast/cluster"
 	"github.com/holdfast-go/holdfast/cluster/member"
 	cs "github.com/holdfast-go/holdfast/coordinatedshutdown"
+	"github.com/holdfast-go/holdfast/internal/cluster"
 	"github.com/holdfast-go/holdfast/internal/testkit/porttest"
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/sbr"

@@ -14,8 +14,8 @@ import (
 
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/bootstrap"
-	"github.com/holdfast-go/holdfast/cluster"
 	"github.com/holdfast-go/holdfast/coordinatedshutdown"
+	"github.com/holdfast-go/holdfast/internal/cluster"
 	"github.com/holdfast-go/holdfast/sbr"
 )
 

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-go/holdfast/bench/turns"
+	"github.com/holdfast-go/holdfast/internal/testkit/turns"
 )
 
 // The plain connection is what an ask over the network cannot do without: frames that go to another

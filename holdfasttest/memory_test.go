@@ -12,7 +12,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/holdfasttest"
 	"github.com/holdfast-go/holdfast/internal/call/admission"
-	"github.com/holdfast-go/holdfast/internal/call/services"
+	"github.com/holdfast-go/holdfast/internal/wiring/services"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/problems"
 	"github.com/holdfast-go/holdfast/sharding"

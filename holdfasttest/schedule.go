@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/holdfast-go/holdfast/internal/call/scheduled"
 	"github.com/holdfast-go/holdfast/internal/sim/rig"
+	"github.com/holdfast-go/holdfast/internal/wiring/scheduled"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 

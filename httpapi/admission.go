@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/holdfast-go/holdfast/internal/call/connections"
+	"github.com/holdfast-go/holdfast/internal/server/connections"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 

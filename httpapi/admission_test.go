@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/httpapi"
-	"github.com/holdfast-go/holdfast/internal/call/connections"
+	"github.com/holdfast-go/holdfast/internal/server/connections"
 )
 
 // serveWithoutMemory runs a server that is always above its memory limit.

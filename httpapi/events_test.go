@@ -15,7 +15,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/cluster/member"
 	"github.com/holdfast-go/holdfast/httpapi"
-	"github.com/holdfast-go/holdfast/sharding/placement"
+	"github.com/holdfast-go/holdfast/internal/protocol/placement"
 )
 
 func newEvents(t *testing.T, c httpapi.EventsConfig) *httpapi.Events {

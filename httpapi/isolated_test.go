@@ -10,7 +10,7 @@ import (
 	"github.com/coder/websocket"
 
 	"github.com/holdfast-go/holdfast/httpapi"
-	"github.com/holdfast-go/holdfast/internal/call/connections"
+	"github.com/holdfast-go/holdfast/internal/server/connections"
 )
 
 // serveIsolated starts a server with TLS whose node is isolated while the flag is set.

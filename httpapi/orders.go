@@ -16,7 +16,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/cluster/member"
 	"github.com/holdfast-go/holdfast/internal/input/spelling"
-	"github.com/holdfast-go/holdfast/sharding/placement"
+	"github.com/holdfast-go/holdfast/internal/protocol/placement"
 )
 
 // Operator executes admin operations and provides the cluster's placement data.

@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/holdfast-go/holdfast/httpapi/dashboard"
+	"github.com/holdfast-go/holdfast/httpapi/internal/dashboard"
 )
 
 // handleDashboard handles GET / with the page.

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/holdfast-go/holdfast/httpapi"
-	"github.com/holdfast-go/holdfast/httpapi/dashboard"
+	"github.com/holdfast-go/holdfast/httpapi/internal/dashboard"
 )
 
 func TestDashboardPolicyAndCaching(t *testing.T) {

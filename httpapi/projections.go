@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/holdfast-go/holdfast/sharding/placement"
+	"github.com/holdfast-go/holdfast/internal/protocol/placement"
 )
 
 // ProjectionStatus is the progress of one version of a projection.

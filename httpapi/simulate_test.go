@@ -13,9 +13,9 @@ import (
 
 	"github.com/holdfast-go/holdfast/cluster/member"
 	"github.com/holdfast-go/holdfast/httpapi"
+	"github.com/holdfast-go/holdfast/internal/protocol/partition"
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/sbr"
-	"github.com/holdfast-go/holdfast/sbr/partition"
 )
 
 // threeZones is a cluster of five; the fake lets only a vote.

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/holdfast-go/holdfast/internal/call/connections"
+	"github.com/holdfast-go/holdfast/internal/server/connections"
 )
 
 // ErrSocketsClosed is returned by [Sockets.Add] once the node has started to shut down.

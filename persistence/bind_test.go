@@ -3,7 +3,7 @@ package persistence_test
 import (
 	"testing"
 
-	"github.com/holdfast-go/holdfast/internal/call/services"
+	"github.com/holdfast-go/holdfast/internal/wiring/services"
 	"github.com/holdfast-go/holdfast/persistence"
 )
 

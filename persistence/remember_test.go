@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/protocol/placement"
 	"github.com/holdfast-go/holdfast/internal/testkit/shardtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence"
@@ -17,7 +18,6 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal/journaltest"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
 	"github.com/holdfast-go/holdfast/sharding"
-	"github.com/holdfast-go/holdfast/sharding/placement"
 )
 
 // rooms is a plain type that is remembered, bound to a store.

@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"github.com/holdfast-go/holdfast/cluster/member"
+	"github.com/holdfast-go/holdfast/internal/remote"
 	"github.com/holdfast-go/holdfast/pubsub"
-	"github.com/holdfast-go/holdfast/remote"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 

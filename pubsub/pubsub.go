@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/cluster/member"
+	"github.com/holdfast-go/holdfast/internal/remote"
 	"github.com/holdfast-go/holdfast/internal/wait"
-	"github.com/holdfast-go/holdfast/remote"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 

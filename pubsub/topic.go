@@ -11,7 +11,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/internal/encoding/jsondiff"
 	"github.com/holdfast-go/holdfast/internal/encoding/roundtrip"
-	"github.com/holdfast-go/holdfast/remote"
+	"github.com/holdfast-go/holdfast/internal/remote"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 

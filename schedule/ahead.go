@@ -5,7 +5,7 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/holdfast-go/holdfast/internal/call/scheduled"
+	"github.com/holdfast-go/holdfast/internal/wiring/scheduled"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-go/holdfast/internal/call/scheduled"
+	"github.com/holdfast-go/holdfast/internal/wiring/scheduled"
 )
 
 func TestProgressAheadOfClock(t *testing.T) {

@@ -6,8 +6,8 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/holdfast-go/holdfast/internal/call/scheduled"
 	"github.com/holdfast-go/holdfast/internal/record"
+	"github.com/holdfast-go/holdfast/internal/wiring/scheduled"
 	"github.com/holdfast-go/holdfast/sharding"
 	"github.com/holdfast-go/holdfast/sharding/daemon"
 )

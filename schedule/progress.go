@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/holdfast-go/holdfast/internal/call/scheduled"
 	"github.com/holdfast-go/holdfast/internal/record"
+	"github.com/holdfast-go/holdfast/internal/wiring/scheduled"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/sharding/daemon"
 )

@@ -7,7 +7,7 @@ import (
 	"time"
 	"weak"
 
-	"github.com/holdfast-go/holdfast/remote"
+	"github.com/holdfast-go/holdfast/internal/remote"
 )
 
 // A call from another node runs inline, on the goroutine that has received it, if its method is fast and its

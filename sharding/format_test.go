@@ -9,8 +9,8 @@ import (
 	"os"
 	"testing"
 
+	"github.com/holdfast-go/holdfast/internal/protocol/placement"
 	"github.com/holdfast-go/holdfast/internal/testkit/goldentest"
-	"github.com/holdfast-go/holdfast/sharding/placement"
 )
 
 // The hashes that nodes compare must not depend on the version of Go.

@@ -1,6 +1,6 @@
 package sharding
 
-import "github.com/holdfast-go/holdfast/remote"
+import "github.com/holdfast-go/holdfast/internal/remote"
 
 // ShardOf returns the shard that contains the entity id, for a type with n shards. The
 // result is the unsigned 64-bit FNV-1a hash of id, modulo n. This formula is part of the

@@ -3,9 +3,9 @@ package sharding
 import (
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/protocol/placement"
+	"github.com/holdfast-go/holdfast/internal/remote"
 	"github.com/holdfast-go/holdfast/internal/wire"
-	"github.com/holdfast-go/holdfast/remote"
-	"github.com/holdfast-go/holdfast/sharding/placement"
 )
 
 // The caller of each method in this file holds the slot's lock.

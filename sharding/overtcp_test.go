@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/cluster/member"
+	"github.com/holdfast-go/holdfast/internal/protocol/placement"
+	"github.com/holdfast-go/holdfast/internal/remote"
 	"github.com/holdfast-go/holdfast/internal/testkit/shardtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
-	"github.com/holdfast-go/holdfast/remote"
 	"github.com/holdfast-go/holdfast/sharding"
-	"github.com/holdfast-go/holdfast/sharding/placement"
 )
 
 // overTCP has nodes talk over real connections, where calls run in the goroutines that receive them.

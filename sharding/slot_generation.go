@@ -1,6 +1,6 @@
 package sharding
 
-import "github.com/holdfast-go/holdfast/sharding/placement"
+import "github.com/holdfast-go/holdfast/internal/protocol/placement"
 
 // continueHost keeps the in-memory entities of a shard in a new generation, if the table proves that no other node has
 // owned the shard since they started. It only renames the assignment, so for the entities and their calls, the change

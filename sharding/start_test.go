@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-go/holdfast/sharding/placement"
+	"github.com/holdfast-go/holdfast/internal/protocol/placement"
 )
 
 func TestSessionLossDuringStartPreventsCall(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/holdfast-go/holdfast/sharding/placement"
+	"github.com/holdfast-go/holdfast/internal/protocol/placement"
 )
 
 // finishingPercent is the share of Config.DrainTimeout that is reserved for running handlers. With the default timeout,

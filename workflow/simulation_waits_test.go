@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/internal/call/admission"
-	"github.com/holdfast-go/holdfast/internal/call/services"
+	"github.com/holdfast-go/holdfast/internal/protocol/placement"
 	"github.com/holdfast-go/holdfast/internal/testkit/shardtest"
+	"github.com/holdfast-go/holdfast/internal/wiring/services"
 	"github.com/holdfast-go/holdfast/persistence"
-	"github.com/holdfast-go/holdfast/sharding/placement"
 )
 
 // strictServices returns services whose workflows are suspended at every wait.

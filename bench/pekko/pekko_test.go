@@ -17,10 +17,10 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/holdfast-go/holdfast"
-	"github.com/holdfast-go/holdfast/bench/turns"
 	"github.com/holdfast-go/holdfast/bootstrap"
 	"github.com/holdfast-go/holdfast/bootstrap/discovery/static"
 	"github.com/holdfast-go/holdfast/internal/testkit/porttest"
+	"github.com/holdfast-go/holdfast/internal/testkit/turns"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal/postgres"
 	"github.com/holdfast-go/holdfast/sharding"

@@ -16,9 +16,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-go/holdfast/bench/turns"
 	"github.com/holdfast-go/holdfast/internal/testkit/buildtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/porttest"
+	"github.com/holdfast-go/holdfast/internal/testkit/turns"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 )
 

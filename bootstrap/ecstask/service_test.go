@@ -22,10 +22,10 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/ecs/types"
 	"github.com/aws/aws-sdk-go-v2/service/servicediscovery"
 
-	"github.com/holdfast-go/holdfast/bootstrap/discovery/cloudmap"
 	"github.com/holdfast-go/holdfast/bootstrap/discovery/ecs"
 	"github.com/holdfast-go/holdfast/bootstrap/ecstask"
 	"github.com/holdfast-go/holdfast/cluster/member"
+	"github.com/holdfast-go/holdfast/internal/platform/cloudmap"
 )
 
 // cli runs the aws command, which the environment sends to the same endpoint.

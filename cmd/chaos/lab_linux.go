@@ -9,12 +9,12 @@ import (
 	"path/filepath"
 	"strconv"
 
-	"github.com/holdfast-go/holdfast/chaos"
 	"github.com/holdfast-go/holdfast/ecslab/lab"
-	"github.com/holdfast-go/holdfast/ecslab/labtarget"
 	"github.com/holdfast-go/holdfast/ecslab/task"
 	"github.com/holdfast-go/holdfast/ecslab/template"
 	"github.com/holdfast-go/holdfast/ecslab/vpc"
+	"github.com/holdfast-go/holdfast/internal/chaos"
+	"github.com/holdfast-go/holdfast/internal/lab/labtarget"
 )
 
 type labFlags struct {

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/holdfast-go/holdfast/chaos"
-	"github.com/holdfast-go/holdfast/chaos/nemesis"
+	"github.com/holdfast-go/holdfast/internal/chaos"
+	"github.com/holdfast-go/holdfast/internal/chaos/nemesis"
 )
 
 // planFlags say what is done.

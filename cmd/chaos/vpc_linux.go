@@ -9,13 +9,13 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/holdfast-go/holdfast/chaos"
-	"github.com/holdfast-go/holdfast/chaos/nemesis"
-	"github.com/holdfast-go/holdfast/chaos/onvpc"
-	"github.com/holdfast-go/holdfast/ecslab/database"
-	"github.com/holdfast-go/holdfast/ecslab/fleet"
 	"github.com/holdfast-go/holdfast/ecslab/task"
 	"github.com/holdfast-go/holdfast/ecslab/vpc"
+	"github.com/holdfast-go/holdfast/internal/chaos"
+	"github.com/holdfast-go/holdfast/internal/chaos/nemesis"
+	"github.com/holdfast-go/holdfast/internal/chaos/onvpc"
+	"github.com/holdfast-go/holdfast/internal/lab/database"
+	"github.com/holdfast-go/holdfast/internal/lab/fleet"
 	"github.com/holdfast-go/holdfast/persistence/journal/open"
 )
 

@@ -6,8 +6,8 @@ import (
 	"context"
 	"errors"
 
-	"github.com/holdfast-go/holdfast/chaos"
-	"github.com/holdfast-go/holdfast/chaos/nemesis"
+	"github.com/holdfast-go/holdfast/internal/chaos"
+	"github.com/holdfast-go/holdfast/internal/chaos/nemesis"
 )
 
 type vpcFlags struct{}

@@ -8,9 +8,9 @@ import (
 	"net"
 	"sync"
 
-	"github.com/holdfast-go/holdfast/chaos"
-	"github.com/holdfast-go/holdfast/chaos/owners"
-	"github.com/holdfast-go/holdfast/chaos/scenario"
+	"github.com/holdfast-go/holdfast/internal/chaos"
+	"github.com/holdfast-go/holdfast/internal/chaos/owners"
+	"github.com/holdfast-go/holdfast/internal/chaos/scenario"
 	"github.com/holdfast-go/holdfast/persistence/journal/open"
 )
 

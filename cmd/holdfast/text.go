@@ -7,7 +7,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/cluster/member"
 	"github.com/holdfast-go/holdfast/httpapi"
-	"github.com/holdfast-go/holdfast/sbr/partition"
+	"github.com/holdfast-go/holdfast/internal/protocol/partition"
 )
 
 // fateText returns what happens to a side, in words.

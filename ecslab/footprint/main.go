@@ -13,8 +13,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/holdfast-go/holdfast/ecslab/fleet"
 	"github.com/holdfast-go/holdfast/ecslab/vpc"
+	"github.com/holdfast-go/holdfast/internal/lab/fleet"
 	"github.com/holdfast-go/holdfast/persistence/journal/open"
 )
 

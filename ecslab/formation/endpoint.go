@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/holdfast-go/holdfast/ecslab/api"
+	"github.com/holdfast-go/holdfast/internal/lab/api"
 	"github.com/holdfast-go/holdfast/internal/testkit/findtest"
 )
 

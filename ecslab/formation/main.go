@@ -14,8 +14,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/holdfast-go/holdfast/ecslab/fleet"
 	"github.com/holdfast-go/holdfast/ecslab/vpc"
+	"github.com/holdfast-go/holdfast/internal/lab/fleet"
 	"github.com/holdfast-go/holdfast/internal/testkit/findtest"
 )
 

@@ -10,8 +10,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/holdfast-go/holdfast/ecslab/fleet"
-	"github.com/holdfast-go/holdfast/ecslab/management"
+	"github.com/holdfast-go/holdfast/internal/lab/fleet"
+	"github.com/holdfast-go/holdfast/internal/lab/management"
 	"github.com/holdfast-go/holdfast/internal/testkit/findtest"
 	"github.com/holdfast-go/holdfast/internal/wait"
 )

@@ -12,9 +12,9 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/holdfast-go/holdfast/ecslab/balancer"
-	"github.com/holdfast-go/holdfast/ecslab/service"
 	"github.com/holdfast-go/holdfast/ecslab/vpc"
+	"github.com/holdfast-go/holdfast/internal/lab/balancer"
+	"github.com/holdfast-go/holdfast/internal/lab/service"
 	"github.com/holdfast-go/holdfast/internal/wait"
 )
 

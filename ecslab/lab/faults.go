@@ -12,9 +12,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/holdfast-go/holdfast/chaos"
-	"github.com/holdfast-go/holdfast/ecslab/api"
 	"github.com/holdfast-go/holdfast/ecslab/vpc"
+	"github.com/holdfast-go/holdfast/internal/chaos"
+	"github.com/holdfast-go/holdfast/internal/lab/api"
 	"github.com/holdfast-go/holdfast/internal/wait"
 )
 

@@ -18,13 +18,13 @@ import (
 	"sync"
 	"time"
 
-	"github.com/holdfast-go/holdfast/ecslab/api"
-	"github.com/holdfast-go/holdfast/ecslab/balancer"
-	"github.com/holdfast-go/holdfast/ecslab/database"
-	"github.com/holdfast-go/holdfast/ecslab/resolver"
-	"github.com/holdfast-go/holdfast/ecslab/service"
 	"github.com/holdfast-go/holdfast/ecslab/task"
 	"github.com/holdfast-go/holdfast/ecslab/vpc"
+	"github.com/holdfast-go/holdfast/internal/lab/api"
+	"github.com/holdfast-go/holdfast/internal/lab/balancer"
+	"github.com/holdfast-go/holdfast/internal/lab/database"
+	"github.com/holdfast-go/holdfast/internal/lab/resolver"
+	"github.com/holdfast-go/holdfast/internal/lab/service"
 	"github.com/holdfast-go/holdfast/internal/wait"
 )
 

@@ -18,13 +18,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-go/holdfast/chaos"
-	"github.com/holdfast-go/holdfast/chaos/check"
-	"github.com/holdfast-go/holdfast/chaos/load"
-	"github.com/holdfast-go/holdfast/ecslab/management"
 	"github.com/holdfast-go/holdfast/ecslab/task"
 	"github.com/holdfast-go/holdfast/ecslab/template"
 	"github.com/holdfast-go/holdfast/ecslab/vpc"
+	"github.com/holdfast-go/holdfast/internal/chaos"
+	"github.com/holdfast-go/holdfast/internal/chaos/check"
+	"github.com/holdfast-go/holdfast/internal/chaos/load"
+	"github.com/holdfast-go/holdfast/internal/lab/management"
 	"github.com/holdfast-go/holdfast/internal/testkit/buildtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 )

@@ -16,11 +16,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/holdfast-go/holdfast/ecslab/agent"
-	"github.com/holdfast-go/holdfast/ecslab/api"
-	"github.com/holdfast-go/holdfast/ecslab/service"
 	"github.com/holdfast-go/holdfast/ecslab/task"
 	"github.com/holdfast-go/holdfast/ecslab/vpc"
+	"github.com/holdfast-go/holdfast/internal/lab/agent"
+	"github.com/holdfast-go/holdfast/internal/lab/api"
+	"github.com/holdfast-go/holdfast/internal/lab/service"
 	"github.com/holdfast-go/holdfast/internal/wait"
 )
 

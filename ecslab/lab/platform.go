@@ -12,10 +12,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/holdfast-go/holdfast/ecslab/agent"
-	"github.com/holdfast-go/holdfast/ecslab/api"
-	"github.com/holdfast-go/holdfast/ecslab/service"
 	"github.com/holdfast-go/holdfast/ecslab/vpc"
+	"github.com/holdfast-go/holdfast/internal/lab/agent"
+	"github.com/holdfast-go/holdfast/internal/lab/api"
+	"github.com/holdfast-go/holdfast/internal/lab/service"
 )
 
 // write sets values of files below a directory.

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-go/holdfast/ecslab/service"
 	"github.com/holdfast-go/holdfast/ecslab/template"
+	"github.com/holdfast-go/holdfast/internal/lab/service"
 )
 
 // In an outage of the store no node is ready. A service that replaced them would

@@ -12,11 +12,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-go/holdfast/chaos/load"
-	"github.com/holdfast-go/holdfast/ecslab/balancer"
-	"github.com/holdfast-go/holdfast/ecslab/management"
-	"github.com/holdfast-go/holdfast/ecslab/service"
 	"github.com/holdfast-go/holdfast/ecslab/vpc"
+	"github.com/holdfast-go/holdfast/internal/chaos/load"
+	"github.com/holdfast-go/holdfast/internal/lab/balancer"
+	"github.com/holdfast-go/holdfast/internal/lab/management"
+	"github.com/holdfast-go/holdfast/internal/lab/service"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 )
 

@@ -8,9 +8,9 @@ import (
 	"fmt"
 	"net/netip"
 
-	"github.com/holdfast-go/holdfast/ecslab/balancer"
-	"github.com/holdfast-go/holdfast/ecslab/service"
 	"github.com/holdfast-go/holdfast/ecslab/vpc"
+	"github.com/holdfast-go/holdfast/internal/lab/balancer"
+	"github.com/holdfast-go/holdfast/internal/lab/service"
 )
 
 // Settled returns nil if the deployment is complete, the desired number of tasks is running and

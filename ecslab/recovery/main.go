@@ -11,9 +11,9 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/holdfast-go/holdfast/ecslab/fleet"
 	"github.com/holdfast-go/holdfast/ecslab/task"
 	"github.com/holdfast-go/holdfast/ecslab/vpc"
+	"github.com/holdfast-go/holdfast/internal/lab/fleet"
 )
 
 type options struct {

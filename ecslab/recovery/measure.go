@@ -10,12 +10,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/holdfast-go/holdfast/chaos/load"
-	"github.com/holdfast-go/holdfast/chaos/nemesis"
-	"github.com/holdfast-go/holdfast/chaos/report"
-	"github.com/holdfast-go/holdfast/ecslab/database"
-	"github.com/holdfast-go/holdfast/ecslab/fleet"
 	"github.com/holdfast-go/holdfast/ecslab/vpc"
+	"github.com/holdfast-go/holdfast/internal/chaos/load"
+	"github.com/holdfast-go/holdfast/internal/chaos/nemesis"
+	"github.com/holdfast-go/holdfast/internal/chaos/report"
+	"github.com/holdfast-go/holdfast/internal/lab/database"
+	"github.com/holdfast-go/holdfast/internal/lab/fleet"
 )
 
 // lab is what all measurements use.

@@ -11,8 +11,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/holdfast-go/holdfast/chaos/report"
-	"github.com/holdfast-go/holdfast/ecslab/fleet"
+	"github.com/holdfast-go/holdfast/internal/chaos/report"
+	"github.com/holdfast-go/holdfast/internal/lab/fleet"
 	"github.com/holdfast-go/holdfast/internal/wait"
 )
 

@@ -7,9 +7,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/holdfast-go/holdfast/chaos"
-	"github.com/holdfast-go/holdfast/ecslab/clock"
 	"github.com/holdfast-go/holdfast/ecslab/vpc"
+	"github.com/holdfast-go/holdfast/internal/chaos"
+	"github.com/holdfast-go/holdfast/internal/lab/clock"
 )
 
 const (

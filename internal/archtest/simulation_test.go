@@ -18,7 +18,7 @@ import (
 const (
 	protocolRules      = "internal/protocol"
 	protocolSimulation = "internal/sim/protocol"
-	protocolProduction = "cluster"
+	protocolProduction = "internal/cluster"
 )
 
 // protocolWorld lists the files of the simulation that may look at the state of members and of the

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	nodeapi "github.com/holdfast-go/holdfast/ecslab/management"
 	"github.com/holdfast-go/holdfast/httpapi"
+	nodeapi "github.com/holdfast-go/holdfast/internal/lab/management"
 	"github.com/holdfast-go/holdfast/internal/testkit/buildtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/pgtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/holdfast-go/holdfast/cluster/generation"
 	"github.com/holdfast-go/holdfast/cluster/member"
-	"github.com/holdfast-go/holdfast/cluster/table"
+	"github.com/holdfast-go/holdfast/internal/protocol/generation"
+	"github.com/holdfast-go/holdfast/internal/protocol/table"
 )
 
 // The claim is a row in the store, which the leader keeps up to date. It has three purposes. First,

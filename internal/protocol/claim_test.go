@@ -5,10 +5,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-go/holdfast/cluster/generation"
 	"github.com/holdfast-go/holdfast/cluster/member"
-	"github.com/holdfast-go/holdfast/cluster/table"
-	"github.com/holdfast-go/holdfast/cluster/voters"
+	"github.com/holdfast-go/holdfast/internal/protocol/generation"
+	"github.com/holdfast-go/holdfast/internal/protocol/table"
+	"github.com/holdfast-go/holdfast/internal/protocol/voters"
 )
 
 // world carries out what a leader wants, at once.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/cluster/member"
-	"github.com/holdfast-go/holdfast/cluster/table"
+	"github.com/holdfast-go/holdfast/internal/protocol/table"
 )
 
 // detector starts the failure detector of a member, which knows that a leads.

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/cluster/member"
-	"github.com/holdfast-go/holdfast/cluster/session"
+	"github.com/holdfast-go/holdfast/internal/protocol/session"
 )
 
 // A new leader needs the session floor: the latest time at which an earlier leader may have confirmed a

@@ -3,8 +3,8 @@ package protocol
 import (
 	"time"
 
-	"github.com/holdfast-go/holdfast/cluster/generation"
 	"github.com/holdfast-go/holdfast/cluster/member"
+	"github.com/holdfast-go/holdfast/internal/protocol/generation"
 )
 
 const (

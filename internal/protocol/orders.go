@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/holdfast-go/holdfast/cluster/member"
-	"github.com/holdfast-go/holdfast/cluster/session"
+	"github.com/holdfast-go/holdfast/internal/protocol/session"
 )
 
 // OrderDown revokes the session of a member that an operator has asked to down, or returns the reason for

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/cluster/member"
-	"github.com/holdfast-go/holdfast/cluster/session"
-	"github.com/holdfast-go/holdfast/cluster/table"
+	"github.com/holdfast-go/holdfast/internal/protocol/session"
+	"github.com/holdfast-go/holdfast/internal/protocol/table"
 	"github.com/holdfast-go/holdfast/sbr"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/cluster/member"
-	"github.com/holdfast-go/holdfast/cluster/voters"
+	"github.com/holdfast-go/holdfast/internal/protocol/voters"
 )
 
 // This file keeps a running node whose connections are refused from serving the shards that it has lost.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"maps"
 
-	"github.com/holdfast-go/holdfast/cluster/table"
+	"github.com/holdfast-go/holdfast/internal/protocol/table"
 )
 
 // predecessorSetting is the key in Table.Settings that records a lossless change of generation. The value contains both

@@ -3,9 +3,9 @@ package protocol_test
 import (
 	"testing"
 
-	"github.com/holdfast-go/holdfast/cluster/generation"
-	"github.com/holdfast-go/holdfast/cluster/table"
 	"github.com/holdfast-go/holdfast/internal/protocol"
+	"github.com/holdfast-go/holdfast/internal/protocol/generation"
+	"github.com/holdfast-go/holdfast/internal/protocol/table"
 )
 
 func TestPredecessor(t *testing.T) {

@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/cluster/member"
-	"github.com/holdfast-go/holdfast/cluster/session"
-	"github.com/holdfast-go/holdfast/cluster/table"
-	"github.com/holdfast-go/holdfast/cluster/voters"
-	"github.com/holdfast-go/holdfast/sharding/placement"
+	"github.com/holdfast-go/holdfast/internal/protocol/placement"
+	"github.com/holdfast-go/holdfast/internal/protocol/session"
+	"github.com/holdfast-go/holdfast/internal/protocol/table"
+	"github.com/holdfast-go/holdfast/internal/protocol/voters"
 )
 
 var timing = session.Timing{TTL: 3 * time.Second, Renew: 500 * time.Millisecond, StableAfter: 5 * time.Second}

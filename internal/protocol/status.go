@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"github.com/holdfast-go/holdfast/cluster/member"
-	"github.com/holdfast-go/holdfast/cluster/table"
-	"github.com/holdfast-go/holdfast/cluster/voters"
+	"github.com/holdfast-go/holdfast/internal/protocol/table"
+	"github.com/holdfast-go/holdfast/internal/protocol/voters"
 )
 
 // Membership identifies one period in which a node is a member. A node can have several, because it may be

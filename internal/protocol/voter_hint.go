@@ -2,7 +2,7 @@ package protocol
 
 import (
 	"github.com/holdfast-go/holdfast/cluster/member"
-	"github.com/holdfast-go/holdfast/cluster/voters"
+	"github.com/holdfast-go/holdfast/internal/protocol/voters"
 	"github.com/holdfast-go/holdfast/sbr"
 )
 

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/cluster/member"
-	"github.com/holdfast-go/holdfast/cluster/voters"
+	"github.com/holdfast-go/holdfast/internal/protocol/voters"
 )
 
 // This file decides when refused connections are treated as a crash. A crashed process refuses the connections

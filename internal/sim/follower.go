@@ -8,8 +8,8 @@ import (
 	"sync"
 
 	"github.com/holdfast-go/holdfast/cluster/member"
-	"github.com/holdfast-go/holdfast/cluster/table"
-	"github.com/holdfast-go/holdfast/sharding/placement"
+	"github.com/holdfast-go/holdfast/internal/protocol/placement"
+	"github.com/holdfast-go/holdfast/internal/protocol/table"
 )
 
 // follower keeps a copy of one node's table, as an observer does, and checks each

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/holdfast-go/holdfast/internal/call/wrap"
+	"github.com/holdfast-go/holdfast/internal/chaos/wrap"
 	"github.com/holdfast-go/holdfast/internal/sim/rig"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/sharding"

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"sync"
 
-	"github.com/holdfast-go/holdfast/cluster"
 	"github.com/holdfast-go/holdfast/cluster/member"
+	"github.com/holdfast-go/holdfast/internal/cluster"
 	"github.com/holdfast-go/holdfast/internal/node/environment"
 	"github.com/holdfast-go/holdfast/internal/sim/rig"
 	"github.com/holdfast-go/holdfast/persistence/journal"

@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/holdfast-go/holdfast/cluster/member"
-	"github.com/holdfast-go/holdfast/cluster/table"
-	"github.com/holdfast-go/holdfast/sharding/placement"
+	"github.com/holdfast-go/holdfast/internal/protocol/placement"
+	"github.com/holdfast-go/holdfast/internal/protocol/table"
 )
 
 // The command that moves the thousand shards of one member away.

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/holdfast-go/holdfast/cluster/member"
+	"github.com/holdfast-go/holdfast/internal/protocol/placement"
 	clusterv1 "github.com/holdfast-go/holdfast/proto/cluster/v1"
-	"github.com/holdfast-go/holdfast/sharding/placement"
 )
 
 // MaxLoads is the largest number of shards in a load report.

@@ -7,8 +7,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/holdfast-go/holdfast/cluster/member"
+	"github.com/holdfast-go/holdfast/internal/protocol/placement"
 	clusterv1 "github.com/holdfast-go/holdfast/proto/cluster/v1"
-	"github.com/holdfast-go/holdfast/sharding/placement"
 )
 
 // Order is an operator's request to the leader.

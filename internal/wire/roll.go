@@ -6,8 +6,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/holdfast-go/holdfast/cluster/generation"
 	"github.com/holdfast-go/holdfast/cluster/member"
+	"github.com/holdfast-go/holdfast/internal/protocol/generation"
 	clusterv1 "github.com/holdfast-go/holdfast/proto/cluster/v1"
 )
 

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/internal/call/invariant"
-	"github.com/holdfast-go/holdfast/internal/call/services"
 	"github.com/holdfast-go/holdfast/internal/encoding/roundtrip"
 	"github.com/holdfast-go/holdfast/internal/encoding/valuediff"
+	"github.com/holdfast-go/holdfast/internal/wiring/services"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"

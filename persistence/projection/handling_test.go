@@ -5,8 +5,8 @@ import (
 	"database/sql"
 	"testing"
 
-	"github.com/holdfast-go/holdfast/internal/call/handling"
 	"github.com/holdfast-go/holdfast/persistence"
+	"github.com/holdfast-go/holdfast/persistence/internal/handling"
 	"github.com/holdfast-go/holdfast/persistence/projection"
 )
 

@@ -9,10 +9,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/testkit/projectiontest"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
 	"github.com/holdfast-go/holdfast/persistence/projection"
-	"github.com/holdfast-go/holdfast/persistence/projection/projectiontest"
 )
 
 // openSQLite opens a new database.

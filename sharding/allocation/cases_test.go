@@ -12,10 +12,10 @@ import (
 	"testing"
 
 	"github.com/holdfast-go/holdfast/cluster/member"
+	"github.com/holdfast-go/holdfast/internal/protocol/placement"
 	"github.com/holdfast-go/holdfast/internal/testkit/casetest"
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/sharding/allocation"
-	"github.com/holdfast-go/holdfast/sharding/placement"
 )
 
 // The rows come from the behaviour of Akka and Pekko. Other rows of the same

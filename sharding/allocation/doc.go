@@ -6,7 +6,7 @@
 //	ConsistentHash      hashes shards onto a ring of node addresses, as in Akka
 //	External            lets operators pin shards to nodes
 //
-// Applications only select a strategy, in sharding.Settings. Package sharding/placement
+// Applications only select a strategy, in sharding.Settings. Package internal/protocol/placement
 // calls the strategy and applies its decisions to the shard table.
 //
 // A strategy works on a [Board], which lists the nodes that may currently receive shards

@@ -10,8 +10,8 @@ import (
 
 	"github.com/holdfast-go/holdfast/bootstrap/discovery"
 	"github.com/holdfast-go/holdfast/bootstrap/discovery/aggregate"
-	"github.com/holdfast-go/holdfast/bootstrap/discovery/discoverytest"
 	"github.com/holdfast-go/holdfast/bootstrap/discovery/static"
+	"github.com/holdfast-go/holdfast/internal/testkit/discoverytest"
 )
 
 type source func(ctx context.Context) ([]discovery.Target, error)

@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/bootstrap/discovery"
-	"github.com/holdfast-go/holdfast/bootstrap/discovery/discoverytest"
 	"github.com/holdfast-go/holdfast/bootstrap/discovery/dns"
+	"github.com/holdfast-go/holdfast/internal/testkit/discoverytest"
 )
 
 // zone is a resolver.

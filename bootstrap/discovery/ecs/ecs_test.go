@@ -20,10 +20,10 @@ import (
 
 	"github.com/holdfast-go/holdfast/bootstrap/discovery"
 	"github.com/holdfast-go/holdfast/bootstrap/discovery/aggregate"
-	"github.com/holdfast-go/holdfast/bootstrap/discovery/discoverytest"
 	"github.com/holdfast-go/holdfast/bootstrap/discovery/ecs"
 	"github.com/holdfast-go/holdfast/bootstrap/discovery/static"
 	"github.com/holdfast-go/holdfast/bootstrap/internal/lookup"
+	"github.com/holdfast-go/holdfast/internal/testkit/discoverytest"
 )
 
 // account is an ECS that holds tasks by service.

@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"github.com/holdfast-go/holdfast/bootstrap/discovery"
-	"github.com/holdfast-go/holdfast/bootstrap/discovery/discoverytest"
 	"github.com/holdfast-go/holdfast/bootstrap/discovery/kubernetes"
+	"github.com/holdfast-go/holdfast/internal/testkit/discoverytest"
 	"github.com/holdfast-go/holdfast/internal/testkit/kubetest"
 )
 

@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/holdfast-go/holdfast/bootstrap/discovery"
-	"github.com/holdfast-go/holdfast/bootstrap/discovery/cloudmap"
 	"github.com/holdfast-go/holdfast/bootstrap/discovery/ecs"
+	"github.com/holdfast-go/holdfast/internal/platform/cloudmap"
 )
 
 func openECS(ctx context.Context, logger *slog.Logger, name string, p *parameters) (discovery.Discovery, error) {

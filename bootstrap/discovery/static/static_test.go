@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/holdfast-go/holdfast/bootstrap/discovery"
-	"github.com/holdfast-go/holdfast/bootstrap/discovery/discoverytest"
 	"github.com/holdfast-go/holdfast/bootstrap/discovery/static"
+	"github.com/holdfast-go/holdfast/internal/testkit/discoverytest"
 )
 
 func TestConformance(t *testing.T) {

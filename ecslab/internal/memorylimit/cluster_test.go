@@ -18,10 +18,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-go/holdfast/ecslab/database"
-	"github.com/holdfast-go/holdfast/ecslab/fleet"
 	"github.com/holdfast-go/holdfast/ecslab/task"
 	"github.com/holdfast-go/holdfast/ecslab/vpc"
+	"github.com/holdfast-go/holdfast/internal/lab/database"
+	"github.com/holdfast-go/holdfast/internal/lab/fleet"
 	"github.com/holdfast-go/holdfast/internal/testkit/buildtest"
 	"github.com/holdfast-go/holdfast/internal/wait"
 )

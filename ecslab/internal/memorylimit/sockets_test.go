@@ -16,7 +16,7 @@ import (
 	"github.com/coder/websocket"
 	"github.com/coder/websocket/wsjson"
 
-	"github.com/holdfast-go/holdfast/ecslab/fleet"
+	"github.com/holdfast-go/holdfast/internal/lab/fleet"
 	"github.com/holdfast-go/holdfast/internal/testkit/buildtest"
 	"github.com/holdfast-go/holdfast/internal/wait"
 )

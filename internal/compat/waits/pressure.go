@@ -5,7 +5,7 @@ package main
 import (
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/internal/call/admission"
-	"github.com/holdfast-go/holdfast/internal/call/services"
+	"github.com/holdfast-go/holdfast/internal/wiring/services"
 )
 
 // press forces the node to suspend and evict its waiting workflows.

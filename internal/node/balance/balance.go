@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/cluster/member"
-	"github.com/holdfast-go/holdfast/internal/call/connections"
+	"github.com/holdfast-go/holdfast/internal/server/connections"
 	"github.com/holdfast-go/holdfast/internal/wait"
 	"github.com/holdfast-go/holdfast/pubsub"
 )

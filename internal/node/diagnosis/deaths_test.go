@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/cluster/member"
-	"github.com/holdfast-go/holdfast/cluster/table"
-	"github.com/holdfast-go/holdfast/sharding/placement"
+	"github.com/holdfast-go/holdfast/internal/protocol/placement"
+	"github.com/holdfast-go/holdfast/internal/protocol/table"
 )
 
 // A node that exits during its shutdown is reported as dead only if it still had shards.

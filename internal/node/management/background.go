@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/httpapi"
-	"github.com/holdfast-go/holdfast/internal/call/scheduled"
+	"github.com/holdfast-go/holdfast/internal/wiring/scheduled"
 	"github.com/holdfast-go/holdfast/persistence/projection"
 	"github.com/holdfast-go/holdfast/sharding"
 )

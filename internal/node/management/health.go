@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/httpapi"
+	"github.com/holdfast-go/holdfast/internal/protocol/placement"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/problems"
-	"github.com/holdfast-go/holdfast/sharding/placement"
 )
 
 // builtIn lists the readiness gates and checks that every node has.

@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/cluster/member"
+	"github.com/holdfast-go/holdfast/internal/protocol/placement"
 	"github.com/holdfast-go/holdfast/sharding"
-	"github.com/holdfast-go/holdfast/sharding/placement"
 )
 
 // series schedules the reads that look for a type's events after a change of the cluster. One read is not enough,

@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/internal/call/invariant"
-	"github.com/holdfast-go/holdfast/internal/call/services"
 	"github.com/holdfast-go/holdfast/internal/record"
 	"github.com/holdfast-go/holdfast/internal/record/sweep"
 	"github.com/holdfast-go/holdfast/internal/testkit/shardtest"
+	"github.com/holdfast-go/holdfast/internal/wiring/services"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"

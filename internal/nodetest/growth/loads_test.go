@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/internal/call/admission"
-	"github.com/holdfast-go/holdfast/internal/call/services"
+	"github.com/holdfast-go/holdfast/internal/wiring/services"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/projection"
 	"github.com/holdfast-go/holdfast/pubsub"

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/internal/call/admission"
-	"github.com/holdfast-go/holdfast/internal/call/services"
 	"github.com/holdfast-go/holdfast/internal/record"
+	"github.com/holdfast-go/holdfast/internal/wiring/services"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/sharding"
 )

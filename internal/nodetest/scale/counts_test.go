@@ -12,13 +12,13 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/cluster/member"
-	"github.com/holdfast-go/holdfast/cluster/table"
 	"github.com/holdfast-go/holdfast/internal/node/environment"
+	"github.com/holdfast-go/holdfast/internal/protocol/placement"
+	"github.com/holdfast-go/holdfast/internal/protocol/table"
+	"github.com/holdfast-go/holdfast/internal/remote"
 	"github.com/holdfast-go/holdfast/internal/wire"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
-	"github.com/holdfast-go/holdfast/remote"
-	"github.com/holdfast-go/holdfast/sharding/placement"
 )
 
 // count is the total of one kind of operation, and its peak in any second.

@@ -18,9 +18,9 @@ import (
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/cluster/member"
 	"github.com/holdfast-go/holdfast/internal/node/environment"
+	"github.com/holdfast-go/holdfast/internal/protocol/placement"
 	"github.com/holdfast-go/holdfast/internal/sim/rig"
 	"github.com/holdfast-go/holdfast/sharding"
-	"github.com/holdfast-go/holdfast/sharding/placement"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/internal/node/environment"
-	"github.com/holdfast-go/holdfast/remote/remotetest"
+	"github.com/holdfast-go/holdfast/internal/testkit/remotetest"
 )
 
 // LAN is a network in memory for the nodes of one test on virtual time, with a client

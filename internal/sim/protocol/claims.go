@@ -4,10 +4,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/holdfast-go/holdfast/cluster/generation"
 	"github.com/holdfast-go/holdfast/cluster/member"
-	"github.com/holdfast-go/holdfast/cluster/voters"
 	machine "github.com/holdfast-go/holdfast/internal/protocol"
+	"github.com/holdfast-go/holdfast/internal/protocol/generation"
+	"github.com/holdfast-go/holdfast/internal/protocol/voters"
 )
 
 // This file checks what claims and sessions promise, at the step that relies on it. A broken

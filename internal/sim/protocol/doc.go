@@ -1,8 +1,8 @@
 // Package protocol simulates the cluster protocol in virtual time, at thousands of histories
 // per minute. Each history is determined by a seed and runs in one goroutine.
 //
-// All decisions come from production code: internal/protocol, cluster/table,
-// sharding/placement, cluster/session, cluster/voters, cluster/generation, sbr and bootstrap.
+// All decisions come from production code: internal/protocol, internal/protocol/table,
+// internal/protocol/placement, internal/protocol/session, internal/protocol/voters, internal/protocol/generation, sbr and bootstrap.
 // The shell that drives them, raft, the network, the clocks and the store are models, which
 // produce the faults that the protocol must tolerate.
 //

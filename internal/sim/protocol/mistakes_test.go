@@ -22,7 +22,7 @@ type mistake struct {
 
 var mistakes = []mistake{
 	{"a session that is being revoked is renewed", []mutant.Patch{
-		{"cluster/session/book.go", "return !b.expiring[id] && b.ending[id] == 0", "return !b.expiring[id]"},
+		{"internal/protocol/session/book.go", "return !b.expiring[id] && b.ending[id] == 0", "return !b.expiring[id]"},
 	}, ""},
 	{"a member that is ordered down is downed at once", []mutant.Patch{
 		{"internal/protocol/orders.go", " && l.book.Ended(id, f.Now)", ""},
@@ -31,7 +31,7 @@ var mistakes = []mistake{
 		{"internal/protocol/stuck.go", " && l.book.Ended(id, f.Now) && l.endSession(", " && l.endSession("},
 	}, ""},
 	{"the wait of a lossy recovery counts from the floor", []mutant.Patch{
-		{"cluster/session/book.go", "now.Sub(b.began) >=", "now.Sub(b.floor) >="},
+		{"internal/protocol/session/book.go", "now.Sub(b.began) >=", "now.Sub(b.floor) >="},
 	}, ""},
 	{"a claim with the same number counts as the own one", []mutant.Patch{
 		{"internal/protocol/newcomer.go", "have.Generation == next.Generation && have.OwnedBy(self)", "have.Generation == next.Generation"},
@@ -67,13 +67,13 @@ var mistakes = []mistake{
 		},
 	}, ""},
 	{"a successor counts from the oldest contact", []mutant.Patch{
-		{"cluster/generation/roll.go", "a.Age < age", "a.Age > age"},
+		{"internal/protocol/generation/roll.go", "a.Age < age", "a.Age > age"},
 	}, protocol.Halved},
 	{"voters that a node knew before settle a change", []mutant.Patch{
-		{"cluster/generation/row.go", "index > r.Since && sameNodes", "sameNodes"},
+		{"internal/protocol/generation/row.go", "index > r.Since && sameNodes", "sameNodes"},
 	}, protocol.ComesAndGoes},
 	{"the voters after a change do not count yet", []mutant.Patch{
-		{"cluster/generation/roll.go", "side.NextVoters = IDs(s.Row.Next)", "side.NextVoters = nil"},
+		{"internal/protocol/generation/roll.go", "side.NextVoters = IDs(s.Row.Next)", "side.NextVoters = nil"},
 	}, protocol.GrowsUnseen},
 	{"shards go to members that do not have their type", []mutant.Patch{
 		{"cluster/member/member.go", "ok && !t.Calls && t.Shards >= shards", "ok || !t.Calls"},
@@ -85,7 +85,7 @@ var mistakes = []mistake{
 		{"internal/protocol/leader.go", "case t.Dissolved != \"\":\n\t\treturn Reply", "case t.Dissolved == \"never\":\n\t\treturn Reply"},
 	}, protocol.Yields},
 	{"a refusal needs no confirmation by the store", []mutant.Patch{
-		{"cluster/generation/roll.go", "s.Quiet || !s.Store", "true || !s.Store"},
+		{"internal/protocol/generation/roll.go", "s.Quiet || !s.Store", "true || !s.Store"},
 	}, protocol.RefusedMember},
 	{"a newcomer needs no confirmation by the store", []mutant.Patch{
 		{"internal/protocol/newcomer.go", "case n.Quiet:", "case true:"},
@@ -106,7 +106,7 @@ var mistakes = []mistake{
 		{"internal/protocol/voters.go", "l.book.Heard(v.ID) && ", ""},
 	}, protocol.LeavesBesideSilent},
 	{"a restored member counts as silent since before", []mutant.Patch{
-		{"cluster/session/book.go", "delete(b.ending, id)\n\t\tb.last[id] = now", "delete(b.ending, id)"},
+		{"internal/protocol/session/book.go", "delete(b.ending, id)\n\t\tb.last[id] = now", "delete(b.ending, id)"},
 	}, protocol.Restored},
 }
 

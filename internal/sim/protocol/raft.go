@@ -5,11 +5,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/holdfast-go/holdfast/cluster/generation"
 	"github.com/holdfast-go/holdfast/cluster/member"
-	"github.com/holdfast-go/holdfast/cluster/table"
-	"github.com/holdfast-go/holdfast/cluster/voters"
 	machine "github.com/holdfast-go/holdfast/internal/protocol"
+	"github.com/holdfast-go/holdfast/internal/protocol/generation"
+	"github.com/holdfast-go/holdfast/internal/protocol/table"
+	"github.com/holdfast-go/holdfast/internal/protocol/voters"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/holdfast-go/holdfast/cluster/member"
-	"github.com/holdfast-go/holdfast/cluster/voters"
+	"github.com/holdfast-go/holdfast/internal/protocol/voters"
 	"github.com/holdfast-go/holdfast/sbr"
 )
 

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/cluster/member"
-	"github.com/holdfast-go/holdfast/cluster/table"
+	"github.com/holdfast-go/holdfast/internal/protocol/table"
 )
 
 // sniper strikes at a moment that chance seldom hits.

@@ -3,7 +3,7 @@ package protocol
 import (
 	"github.com/holdfast-go/holdfast/cluster/member"
 	machine "github.com/holdfast-go/holdfast/internal/protocol"
-	"github.com/holdfast-go/holdfast/sharding/placement"
+	"github.com/holdfast-go/holdfast/internal/protocol/placement"
 )
 
 // memoryState is the state that an in-memory entity of a shard would have on a node. Its zero value means none.

@@ -3,8 +3,8 @@ package protocol
 import (
 	"time"
 
-	"github.com/holdfast-go/holdfast/cluster/generation"
 	machine "github.com/holdfast-go/holdfast/internal/protocol"
+	"github.com/holdfast-go/holdfast/internal/protocol/generation"
 	"github.com/holdfast-go/holdfast/sbr"
 )
 

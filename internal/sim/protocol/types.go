@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/cluster/member"
-	"github.com/holdfast-go/holdfast/cluster/table"
-	"github.com/holdfast-go/holdfast/sharding/placement"
+	"github.com/holdfast-go/holdfast/internal/protocol/placement"
+	"github.com/holdfast-go/holdfast/internal/protocol/table"
 )
 
 // This file has the entity types. All versions of the service have accounts. In some histories one

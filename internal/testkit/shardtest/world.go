@@ -15,9 +15,9 @@ import (
 
 	"github.com/holdfast-go/holdfast/actor"
 	"github.com/holdfast-go/holdfast/cluster/member"
-	"github.com/holdfast-go/holdfast/remote/remotetest"
+	"github.com/holdfast-go/holdfast/internal/protocol/placement"
+	"github.com/holdfast-go/holdfast/internal/testkit/remotetest"
 	"github.com/holdfast-go/holdfast/sharding"
-	"github.com/holdfast-go/holdfast/sharding/placement"
 )
 
 // World is a cluster: its nodes and their table of shards.

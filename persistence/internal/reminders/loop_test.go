@@ -9,10 +9,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/protocol/placement"
 	"github.com/holdfast-go/holdfast/internal/testkit/shardtest"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
 	"github.com/holdfast-go/holdfast/sharding"
-	"github.com/holdfast-go/holdfast/sharding/placement"
 )
 
 // loopRig runs the rounds of the first of two nodes step by step. That node owns the shards 0 and 1.

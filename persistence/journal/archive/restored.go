@@ -8,7 +8,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/holdfast-go/holdfast/cluster/generation"
+	"github.com/holdfast-go/holdfast/internal/protocol/generation"
 	"github.com/holdfast-go/holdfast/internal/record/bulk"
 	"github.com/holdfast-go/holdfast/internal/record/mark"
 	"github.com/holdfast-go/holdfast/internal/wait"

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/holdfast-go/holdfast/persistence/journal/archive/archivetest"
+	"github.com/holdfast-go/holdfast/persistence/journal/internal/archivetest"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
 )
 

@@ -20,7 +20,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/archive"
-	"github.com/holdfast-go/holdfast/persistence/journal/archive/archivetest"
+	"github.com/holdfast-go/holdfast/persistence/journal/internal/archivetest"
 	"github.com/holdfast-go/holdfast/persistence/journal/journaltest"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
 )

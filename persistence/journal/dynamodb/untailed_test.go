@@ -6,10 +6,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/holdfast-go/holdfast/internal/call/handling"
 	"github.com/holdfast-go/holdfast/internal/testkit/shardtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence"
+	"github.com/holdfast-go/holdfast/persistence/internal/handling"
 	"github.com/holdfast-go/holdfast/persistence/projection"
 	"github.com/holdfast-go/holdfast/sharding"
 )

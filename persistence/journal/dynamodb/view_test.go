@@ -12,7 +12,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence/journal"
-	"github.com/holdfast-go/holdfast/persistence/journal/archive/archivetest"
+	"github.com/holdfast-go/holdfast/persistence/journal/internal/archivetest"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
 )
 

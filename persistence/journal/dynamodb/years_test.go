@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/holdfast-go/holdfast/persistence/journal"
-	"github.com/holdfast-go/holdfast/persistence/journal/yeartest"
+	"github.com/holdfast-go/holdfast/persistence/journal/internal/yeartest"
 )
 
 // TestTableLastsForYears opens a new connection for each request, because virtual time does not advance while an idle

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-go/holdfast/bench/turns"
+	"github.com/holdfast-go/holdfast/internal/testkit/turns"
 )
 
 // BenchmarkBreakdown shows what each part of the typical mix costs the nodes, by removing one part at a time.

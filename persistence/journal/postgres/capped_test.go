@@ -15,10 +15,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-go/holdfast/bench/turns"
 	"github.com/holdfast-go/holdfast/ecslab/task"
 	"github.com/holdfast-go/holdfast/internal/testkit/pgtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/porttest"
+	"github.com/holdfast-go/holdfast/internal/testkit/turns"
 )
 
 // cappedShare is the share of a processor that the server gets in BenchmarkCappedDatabase.

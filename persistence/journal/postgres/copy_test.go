@@ -16,7 +16,7 @@ import (
 	"github.com/holdfast-go/holdfast/internal/record/bulk"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/archive"
-	"github.com/holdfast-go/holdfast/persistence/journal/archive/archivetest"
+	"github.com/holdfast-go/holdfast/persistence/journal/internal/archivetest"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
 	"github.com/holdfast-go/holdfast/persistence/journal/postgres"
 	"github.com/holdfast-go/holdfast/persistence/journal/sqlite"

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-go/holdfast/bench/turns"
 	"github.com/holdfast-go/holdfast/internal/testkit/porttest"
+	"github.com/holdfast-go/holdfast/internal/testkit/turns"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 )
 

@@ -18,10 +18,10 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/holdfast-go/holdfast"
-	"github.com/holdfast-go/holdfast/bench/turns"
 	"github.com/holdfast-go/holdfast/bootstrap"
 	"github.com/holdfast-go/holdfast/bootstrap/discovery/static"
 	"github.com/holdfast-go/holdfast/internal/testkit/porttest"
+	"github.com/holdfast-go/holdfast/internal/testkit/turns"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/postgres"

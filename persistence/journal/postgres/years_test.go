@@ -14,8 +14,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/holdfast-go/holdfast/persistence/journal"
+	"github.com/holdfast-go/holdfast/persistence/journal/internal/yeartest"
 	"github.com/holdfast-go/holdfast/persistence/journal/postgres"
-	"github.com/holdfast-go/holdfast/persistence/journal/yeartest"
 )
 
 func TestDatabaseLastsForYears(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 	sdk "github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
-	"github.com/holdfast-go/holdfast/internal/call/handling"
+	"github.com/holdfast-go/holdfast/persistence/internal/handling"
 )
 
 // Once applies the writes for an event only once, even if the event is delivered again. It

@@ -11,7 +11,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
-	"github.com/holdfast-go/holdfast/internal/call/handling"
+	"github.com/holdfast-go/holdfast/persistence/internal/handling"
 	"github.com/holdfast-go/holdfast/persistence/projection/dynamoview"
 )
 

@@ -14,9 +14,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/holdfast-go/holdfast/chaos"
-	"github.com/holdfast-go/holdfast/chaos/nemesis"
-	"github.com/holdfast-go/holdfast/chaos/report"
+	"github.com/holdfast-go/holdfast/internal/chaos"
+	"github.com/holdfast-go/holdfast/internal/chaos/nemesis"
+	"github.com/holdfast-go/holdfast/internal/chaos/report"
 	"github.com/holdfast-go/holdfast/internal/wait"
 )
 

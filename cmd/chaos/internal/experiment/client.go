@@ -14,10 +14,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/holdfast-go/holdfast/chaos"
-	"github.com/holdfast-go/holdfast/chaos/check"
-	"github.com/holdfast-go/holdfast/chaos/load"
 	"github.com/holdfast-go/holdfast/cmd/chaos/internal/httpfile"
+	"github.com/holdfast-go/holdfast/internal/chaos"
+	"github.com/holdfast-go/holdfast/internal/chaos/check"
+	"github.com/holdfast-go/holdfast/internal/chaos/load"
 )
 
 // requestTimeout limits one attempt. A route may take 10 s to start a workflow, and then wait as long for its result.

@@ -10,10 +10,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/holdfast-go/holdfast/chaos/check"
-	"github.com/holdfast-go/holdfast/chaos/load"
-	"github.com/holdfast-go/holdfast/chaos/nemesis"
-	"github.com/holdfast-go/holdfast/chaos/report"
+	"github.com/holdfast-go/holdfast/internal/chaos/check"
+	"github.com/holdfast-go/holdfast/internal/chaos/load"
+	"github.com/holdfast-go/holdfast/internal/chaos/nemesis"
+	"github.com/holdfast-go/holdfast/internal/chaos/report"
 	"github.com/holdfast-go/holdfast/internal/wait"
 )
 

@@ -11,8 +11,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/holdfast-go/holdfast/chaos/load"
 	"github.com/holdfast-go/holdfast/cmd/chaos/internal/httpfile"
+	"github.com/holdfast-go/holdfast/internal/chaos/load"
 )
 
 const (

@@ -11,9 +11,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/holdfast-go/holdfast/chaos/check"
-	"github.com/holdfast-go/holdfast/chaos/load"
 	"github.com/holdfast-go/holdfast/cmd/chaos/internal/httpfile"
+	"github.com/holdfast-go/holdfast/internal/chaos/check"
+	"github.com/holdfast-go/holdfast/internal/chaos/load"
 	"github.com/holdfast-go/holdfast/internal/wait"
 )
 

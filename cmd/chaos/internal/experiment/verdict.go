@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/holdfast-go/holdfast/chaos/check"
 	"github.com/holdfast-go/holdfast/cmd/chaos/internal/httpfile"
 	"github.com/holdfast-go/holdfast/cmd/chaos/internal/local"
+	"github.com/holdfast-go/holdfast/internal/chaos/check"
 	"github.com/holdfast-go/holdfast/internal/wait"
 )
 

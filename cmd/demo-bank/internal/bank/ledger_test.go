@@ -16,11 +16,11 @@ import (
 	"github.com/holdfast-go/holdfast/internal/node/environment"
 	"github.com/holdfast-go/holdfast/internal/sim/memnet"
 	"github.com/holdfast-go/holdfast/internal/testkit/patienttest"
+	"github.com/holdfast-go/holdfast/internal/testkit/remotetest"
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
-	"github.com/holdfast-go/holdfast/remote/remotetest"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 

@@ -17,9 +17,9 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/holdfast-go/holdfast/cmd/demo-bank/internal/bank"
+	"github.com/holdfast-go/holdfast/internal/testkit/projectiontest"
 	"github.com/holdfast-go/holdfast/persistence/journal/dynamodb"
 	"github.com/holdfast-go/holdfast/persistence/projection"
-	"github.com/holdfast-go/holdfast/persistence/projection/projectiontest"
 )
 
 // NewTable creates a journal table at HOLDFAST_DYNAMODB_ENDPOINT. An emulator can be much slower than

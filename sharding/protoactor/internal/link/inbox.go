@@ -9,8 +9,8 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/holdfast-go/holdfast/internal/remote"
 	pb "github.com/holdfast-go/holdfast/proto/protoactor/v1"
-	"github.com/holdfast-go/holdfast/remote"
 )
 
 const (

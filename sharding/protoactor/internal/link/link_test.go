@@ -14,9 +14,9 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/holdfast-go/holdfast/cluster/member"
+	"github.com/holdfast-go/holdfast/internal/remote"
+	"github.com/holdfast-go/holdfast/internal/testkit/remotetest"
 	pb "github.com/holdfast-go/holdfast/proto/protoactor/v1"
-	"github.com/holdfast-go/holdfast/remote"
-	"github.com/holdfast-go/holdfast/remote/remotetest"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 

@@ -98,7 +98,7 @@ func parseParameter(pair string) (name, value string, ok bool) {
 	rawName, rawValue, _ := strings.Cut(pair, "=")
 	name, nameErr := url.PathUnescape(strings.Trim(rawName, " "))
 	value, valueErr := url.PathUnescape(strings.Trim(rawValue, " "))
-	return name, value, pair != "" && nameErr == nil && valueErr == nil && !hasSemicolonSeparator(rawName, rawValue)
+	return name, value, pair != "" && nameErr == nil && valueErr == nil && !hasWrongSeparator(rawName, rawValue)
 }
 
 // warnAboutOverridden logs the name of each parameter that has no effect. log may be nil.
@@ -129,10 +129,13 @@ func checkParameters(query string) error {
 		if name == "schema" || name == "auth" { // a repetition must have the same value
 			own, _ := url.ParseQuery(pair)
 			ok = own.Has(name) && own.Get(name) == all.Get(name)
+
+			// Any text is a valid schema, so nothing else would notice that it has swallowed the next parameter.
+			ok = ok && strings.Count(pair, "=") <= 1
 		}
 		if !ok && pair != "" {
 			return fmt.Errorf("%w: cannot read the parameter %s: set each parameter once, and separate them with &; "+
-				"in a value, write ; as %%3B and %% as %%25", ErrURL, strings.Join(listParameterNames(pair), ", "))
+				"in a value, write ; as %%3B, = as %%3D and %% as %%25", ErrURL, strings.Join(listParameterNames(pair), ", "))
 		}
 	}
 	return nil
@@ -158,10 +161,10 @@ func listParameterNames(pair string) (names []string) {
 	return names
 }
 
-// hasSemicolonSeparator reports whether a parameter uses a semicolon as punctuation, as in a=1;b=2 or a=1;, rather
-// than as part of its value.
-func hasSemicolonSeparator(name, value string) bool {
-	return strings.Contains(name, ";") ||
-		(strings.Contains(value, ";") && strings.Contains(value, "=")) ||
+// hasWrongSeparator reports whether a parameter uses a semicolon or a question mark as punctuation, as in a=1;b=2,
+// a=1?b=2 or a=1;, rather than as part of its value.
+func hasWrongSeparator(name, value string) bool {
+	return strings.ContainsAny(name, ";?") ||
+		(strings.ContainsAny(value, ";?") && strings.Contains(value, "=")) ||
 		(strings.HasSuffix(value, ";") && !strings.HasSuffix(name, "password"))
 }

@@ -155,3 +155,19 @@ func TestPatchOfLargeReplyIsSmall(t *testing.T) {
 		}
 	}
 }
+
+// A key that has not changed costs no more than decoding it twice.
+func TestUnchangedKeysAreCheap(t *testing.T) {
+	const keys = 1000
+	seats := map[string]bool{}
+	for i := range keys {
+		seats["seat/"+strconv.Itoa(i)] = true
+	}
+	before, _ := json.Marshal(seats)
+	seats["box"] = true
+	after, _ := json.Marshal(seats)
+
+	if n := testing.AllocsPerRun(3, func() { difference(before, after) }); n > 7*keys {
+		t.Errorf("got %.0f allocations for %d keys, want at most 7 per key", n, keys)
+	}
+}

@@ -105,3 +105,10 @@ func TestGoldenUnseen(t *testing.T) {
 	}
 	goldentest.Check(t, fmt.Sprintf("%.8x", h.Sum(nil)), "7b415151ae174b83")
 }
+
+func TestLongWordIsNotCompared(t *testing.T) {
+	word := strings.Repeat("x", 60_000)
+	if n := testing.AllocsPerRun(1, func() { spelling.Meant(word, []string{"street", "city"}) }); n > 0 {
+		t.Errorf("got %.0f allocations, want none", n)
+	}
+}

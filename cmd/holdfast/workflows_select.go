@@ -11,6 +11,7 @@ import (
 	"sync"
 
 	"github.com/holdfast-go/holdfast/httpapi"
+	"github.com/holdfast-go/holdfast/internal/cli"
 )
 
 // needToken explains a listing that the node has redacted.
@@ -46,17 +47,20 @@ func (s workflowSelection) forEach(e *environment, node *api, do func(e *environ
 		return do(e, workflowArgs{s.Type, *s.ID})
 	}
 
-	ids, err := s.list(e, node)
+	ids, silent, err := s.list(e, node)
 	if err != nil {
 		return err
 	}
-	if len(ids) == 0 {
+
+	var errs []error
+	if silent > 0 {
+		errs = append(errs, fmt.Errorf("%s did not respond, so their workflows were not selected: repeat the command", cli.Count(silent, "node")))
+	} else if len(ids) == 0 {
 		_, err = fmt.Fprintf(e.stdout, "No workflow of type %s is blocked or retrying for this reason.\n", s.Type)
 		return err
 	}
 
 	// The operations of a chunk run concurrently. Their output is buffered, so that it appears in the order of the IDs.
-	var errs []error
 	for some := range slices.Chunk(ids, workflowsAtOnce) {
 		output, failed := make([]bytes.Buffer, len(some)), make([]error, len(some))
 		var operations sync.WaitGroup
@@ -81,20 +85,20 @@ func (s workflowSelection) forEach(e *environment, node *api, do func(e *environ
 	return errors.Join(errs...)
 }
 
-// list returns the blocked and retrying workflows whose reason matches --why.
-func (s workflowSelection) list(e *environment, node *api) (ids []string, err error) {
+// list returns the blocked and retrying workflows whose reason matches --why, and the number of nodes that did not respond.
+func (s workflowSelection) list(e *environment, node *api) (ids []string, silent int, err error) {
 	for _, stage := range []string{"blocked", "retrying"} {
 		for after, more := "", true; more; {
 			raw, err := node.call(e, "/workflows?"+url.Values{"type": {s.Type}, "stage": {stage}, "limit": {"1000"}, "after": {after}}.Encode(), nil)
 			if err != nil {
-				return nil, asUsage(err)
+				return nil, 0, asUsage(err)
 			}
 			var page httpapi.WorkflowPage
 			if err := json.Unmarshal(raw, &page); err != nil {
-				return nil, fmt.Errorf("the response cannot be read: %w", err)
+				return nil, 0, fmt.Errorf("the response cannot be read: %w", err)
 			}
 			if page.Redacted {
-				return nil, usagef("%s", needToken)
+				return nil, 0, usagef("%s", needToken)
 			}
 
 			for i := range page.Workflows {
@@ -103,9 +107,9 @@ func (s workflowSelection) list(e *environment, node *api) (ids []string, err er
 				}
 			}
 			more = page.Next != "" && page.Next != after
-			after = page.Next
+			after, silent = page.Next, max(silent, page.Silent)
 		}
 	}
 	slices.Sort(ids)
-	return slices.Compact(ids), nil
+	return slices.Compact(ids), silent, nil
 }

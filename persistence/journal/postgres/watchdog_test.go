@@ -93,7 +93,7 @@ func TestStatementWithLostResponseFailsEarly(t *testing.T) {
 func TestViewRecoversFromSilentConnection(t *testing.T) {
 	for _, c := range []struct {
 		name    string
-		open    func(t *testing.T, cfg postgres.Config) *sql.DB
+		open    func(tb testing.TB, cfg postgres.Config) *sql.DB
 		timeout time.Duration
 		idle    bool
 	}{
@@ -195,27 +195,27 @@ func (f *follower) add(t *testing.T) {
 }
 
 // openByDriver opens a view as any program may.
-func openByDriver(t *testing.T, cfg postgres.Config) *sql.DB {
-	t.Helper()
+func openByDriver(tb testing.TB, cfg postgres.Config) *sql.DB {
+	tb.Helper()
 	config, err := pgx.ParseConfig(cfg.URL)
 	if err != nil {
-		t.Fatal(err)
+		tb.Fatal(err)
 	}
 	config.RuntimeParams["search_path"] = pgx.Identifier{cfg.Schema}.Sanitize()
 	db := stdlib.OpenDB(*config)
-	t.Cleanup(func() { _ = db.Close() }) // also of what a firewall forgot
+	tb.Cleanup(func() { _ = db.Close() }) // fails for connections that a firewall has dropped
 	return db
 }
 
-func openView(t *testing.T, cfg postgres.Config) *sql.DB {
-	t.Helper()
+func openView(tb testing.TB, cfg postgres.Config) *sql.DB {
+	tb.Helper()
 	db, err := postgres.OpenView(cfg)
 	if err != nil {
-		t.Fatal(err)
+		tb.Fatal(err)
 	}
-	t.Cleanup(func() {
+	tb.Cleanup(func() {
 		if err := db.Close(); err != nil {
-			t.Error(err)
+			tb.Error(err)
 		}
 	})
 	return db

@@ -76,7 +76,8 @@
 //
 // If several callers are appending, an append may wait up to 3 ms so that others can join its
 // group, or up to 50 ms while the server is slow. This reduces the load on the server. A single
-// caller never waits.
+// caller never waits. While the node's machine has no free processor, loads and appends wait up to
+// 5 ms for a larger group, because that saves processor time. The store detects this only on Linux.
 //
 // # Guarantees
 //
@@ -115,6 +116,7 @@ package postgres
 // Tests for the statements in the package comment:
 //
 //   - Model: TestGroupedLoadsMatchSingleOnes, TestTailPassesTransactionsWithoutEvents
+//   - Concurrency: TestPacingWithDistantServer, TestSmallGroupWaitsOnlyWhileProcessorsAreShort
 //   - Failures: TestPasswordIsReadAgain, TestDroppedConnectionsCostOnePing,
 //     TestStatementWithLostResponseFailsEarly, TestViewRowsReadSlowly, TestUnconfirmedAppendStaysHidden,
 //     TestFailoverToSynchronousStandby, TestSynchronousStandbyReturns, TestStarvedServerGetsNoEarlyCheck,

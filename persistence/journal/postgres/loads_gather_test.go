@@ -21,7 +21,7 @@ func TestGatherLoads(t *testing.T) {
 		"long queue":          {maxLoads, enough, 0, 0},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			l := &loader{store: &Store{}, busy: 1, lanes: 1, queue: make([]*load, tt.queued)}
+			l := &loader{store: &Store{}, busy: 1, lanes: 1, pace: pace{crowd: new(crowd)}, queue: make([]*load, tt.queued)}
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 			for range tt.returning {

@@ -49,7 +49,7 @@ func beside(appends int) time.Duration { return stagger + time.Duration(appends)
 // A caller may reuse its batch before the writer has released the shards.
 func TestShardIsReleasedAfterBatchReuse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSchedule()
+		s := newSchedule(new(crowd))
 		first := s.in(1)
 		group := s.mustNext(t, nil, 0, first)
 		clear(first.batch)
@@ -59,7 +59,7 @@ func TestShardIsReleasedAfterBatchReuse(t *testing.T) {
 
 func TestGroupStartsAlongsideSlowGroup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSchedule()
+		s := newSchedule(new(crowd))
 		first := s.mustNext(t, nil, 0, s.in(1), s.in(2))
 		s.mustNext(t, nil, beside(2), s.in(3))
 		time.Sleep(2 * stagger)
@@ -70,7 +70,7 @@ func TestGroupStartsAlongsideSlowGroup(t *testing.T) {
 
 func TestNextGroupStartsWhenIdle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSchedule()
+		s := newSchedule(new(crowd))
 		first := s.mustNext(t, nil, 0, s.in(1))
 		s.mustNext(t, first, 0, s.in(1), s.in(2))
 	})
@@ -78,7 +78,7 @@ func TestNextGroupStartsWhenIdle(t *testing.T) {
 
 func TestGroupWaitsForPreviousCallers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSchedule()
+		s := newSchedule(new(crowd))
 		group := s.mustNext(t, nil, 0, s.in(1), s.in(2), s.in(3))
 		time.Sleep(time.Millisecond)
 		group = s.mustNext(t, group, beside(3)-time.Millisecond, s.in(1), s.in(2)) // the third does not come back
@@ -94,7 +94,7 @@ func TestGroupWaitsForPreviousCallers(t *testing.T) {
 
 func TestLargeGroupStartsImmediately(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSchedule()
+		s := newSchedule(new(crowd))
 		group := s.mustNext(t, nil, 0, s.many(0, 2*enough)...)
 		s.mustNext(t, group, 0, s.many(0, enough)...)
 	})
@@ -103,7 +103,7 @@ func TestLargeGroupStartsImmediately(t *testing.T) {
 // A large group does not wait for the groups in flight, unless it is smaller than the previous one.
 func TestLargeGroupStartsAlongsideOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSchedule()
+		s := newSchedule(new(crowd))
 		s.mustNext(t, nil, 0, s.in(0))
 		s.mustNext(t, nil, 0, s.many(100, 2*enough)...)
 		s.mustNext(t, nil, beside(2*enough), s.many(200, enough)...)
@@ -118,7 +118,7 @@ func TestLargeGroupStartsAlongsideOthers(t *testing.T) {
 // TestBlockedJobsFormNoLargeGroup: otherwise the writer would try again without a pause.
 func TestBlockedJobsFormNoLargeGroup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSchedule()
+		s := newSchedule(new(crowd))
 		s.mustNext(t, nil, 0, s.many(0, enough)...)
 		s.many(0, enough)
 		s.mustNext(t, nil, 0, s.in(100))
@@ -131,7 +131,7 @@ func TestGroupsOfASlowServerBeginLater(t *testing.T) {
 		for _, c := range []struct{ took, wait time.Duration }{
 			{time.Millisecond, beside(1)}, {20 * time.Millisecond, 10 * time.Millisecond}, {time.Minute, maxStagger},
 		} {
-			s := newSchedule()
+			s := newSchedule(new(crowd))
 			slow := s.mustNext(t, nil, 0, s.in(1))
 			time.Sleep(c.took)
 			s.mustNext(t, slow, 0, s.in(1))
@@ -142,7 +142,7 @@ func TestGroupsOfASlowServerBeginLater(t *testing.T) {
 
 func TestIdleWriterStartsImmediately(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSchedule()
+		s := newSchedule(new(crowd))
 		got := make(chan []*job)
 		for range writers {
 			go func() { got <- s.awaitGroup(nil) }()
@@ -165,7 +165,7 @@ func TestIdleWriterStartsImmediately(t *testing.T) {
 
 func TestConcurrentGroupsShareNoShard(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSchedule()
+		s := newSchedule(new(crowd))
 		first := s.mustNext(t, nil, 0, s.in(1))
 		both, behind, other := s.in(1, 2), s.in(2), s.in(3)
 		second := s.mustNext(t, nil, beside(1), other)
@@ -176,7 +176,7 @@ func TestConcurrentGroupsShareNoShard(t *testing.T) {
 
 func TestStopDrainsQueuedJobs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSchedule()
+		s := newSchedule(new(crowd))
 		first := s.mustNext(t, nil, 0, s.in(1))
 		same, other := s.in(1), s.in(2)
 		s.stop()
@@ -189,7 +189,7 @@ func TestStopDrainsQueuedJobs(t *testing.T) {
 
 func TestAllWritersEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSchedule()
+		s := newSchedule(new(crowd))
 		first := s.mustNext(t, nil, 0, s.in(1))
 		var wg sync.WaitGroup
 		for range writers - 1 {
@@ -213,7 +213,7 @@ func TestAllWritersEnd(t *testing.T) {
 
 func TestAbandonedJobIsSkipped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSchedule()
+		s := newSchedule(new(crowd))
 		s.in(1).state.Store(jobAbandoned)
 		s.mustNext(t, nil, 0, s.in(1))
 		if len(s.slots) > 0 {

@@ -39,6 +39,8 @@ type Services struct {
 	Failures *failures.Tracker
 	// Sweeps connects the deletion of expired entities and workflows to the projections.
 	Sweeps *sweep.Node
+	// Reactions lets an import check that its events are older than the reactions.
+	Reactions *Reactions
 	// Shapes holds the recorded fields and the confirmed changes of the entity types.
 	Shapes *shapes.Cache
 	// MissedEffects counts the effects of stored commands that did not start in time.
@@ -54,6 +56,7 @@ func New() *Services {
 	return &Services{
 		Gate: new(admission.Gate), Retries: new(once.Policy), Pollers: new(polling.Pollers), Watches: new(watch.Hub), Failures: new(failures.Tracker),
 		Sweeps: new(sweep.Node), Shapes: new(shapes.Cache), Builds: builds.NewSet(), MissedEffects: new(Counts), Tenants: new(tenant.Presence),
+		Reactions: new(Reactions),
 	}
 }
 

@@ -1,0 +1,134 @@
+package main
+
+import (
+	"bytes"
+	"compress/gzip"
+	"context"
+	"database/sql"
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/holdfast-go/holdfast/holdfasttest"
+	"github.com/holdfast-go/holdfast/internal/testkit/faulttest"
+	"github.com/holdfast-go/holdfast/persistence"
+	"github.com/holdfast-go/holdfast/persistence/journal/sqlite"
+	"github.com/holdfast-go/holdfast/persistence/projection"
+	"github.com/holdfast-go/holdfast/sharding"
+)
+
+// report is what the Pekko service has reported for an account.
+type report struct {
+	Balance int64
+	Lines   []struct {
+		Seq int
+		Line
+	}
+}
+
+func readReports(path string) (reports map[string]report) {
+	if err := json.Unmarshal(faulttest.Must(os.ReadFile(path)), &reports); err != nil {
+		panic(err)
+	}
+	return reports
+}
+
+// compare checks an account and its statement against Pekko's report.
+func (want report) compare(t testing.TB, id string, account Account, lines []Line) {
+	var sum int64
+	for _, l := range lines {
+		sum += l.Cents
+	}
+	if account.Balance != want.Balance || sum != want.Balance {
+		t.Errorf("%s: got the balance %d and a statement over %d, want %d", id, account.Balance, sum, want.Balance)
+	}
+
+	if len(want.Lines) > 0 && want.Lines[0].Seq > 1 && len(lines) > 0 {
+		lines = lines[1:] // the balance that was carried over
+	}
+	var wanted []Line
+	for _, l := range want.Lines {
+		wanted = append(wanted, l.Line)
+	}
+	if !slices.Equal(lines, wanted) {
+		t.Errorf("%s: got the statement\n%v\nwant\n%v", id, lines, wanted)
+	}
+}
+
+// openDump loads the output of "pg_dump --column-inserts" into SQLite.
+func openDump(ctx context.Context, dir string) *sql.DB {
+	source := faulttest.Must(sqlite.OpenView(ctx, filepath.Join(dir, "pekko.db")))
+	dump := strings.NewReplacer("public.", "", `'\x`, "x'").Replace(string(faulttest.Must(os.ReadFile("testdata/journal.sql"))))
+	faulttest.Must(source.ExecContext(ctx, `
+		CREATE TABLE event_journal (ordering, persistence_id, sequence_number, deleted, writer, write_timestamp, adapter_manifest,
+			event_ser_id, event_ser_manifest, event_payload, meta_ser_id, meta_ser_manifest, meta_payload);
+		CREATE TABLE snapshot (persistence_id, sequence_number, created, snapshot_ser_id, snapshot_ser_manifest, snapshot_payload,
+			meta_ser_id, meta_ser_manifest, meta_payload);`+dump))
+	return source
+}
+
+func TestImportEqualsPekko(t *testing.T) {
+	reports := readReports("testdata/report.json")
+	var statements *projection.Projection[Event, *sql.Tx]
+	cfg := holdfasttest.Config{Runs: 1, Nodes: 1, Setup: func(ctx context.Context, env *holdfasttest.Env) error {
+		time.Sleep(time.Until(reports["a0"].Lines[0].Time) + time.Hour) // virtual time starts before the dump
+		opened, view, err := env.OpenView(ctx)
+		statements = newStatements(view)
+		db, env.Config.Entities = opened, []sharding.Entity{accounts, transfers, statements}
+		return err
+	}}
+
+	holdfasttest.Run(t, cfg, func(c *holdfasttest.Cluster) {
+		ctx, node := c.Context(), c.Node(0)
+		source := openDump(ctx, c.TempDir())
+		defer func() { _ = source.Close() }()
+		for _, want := range []int64{49, 0} {
+			if added, err := persistence.Import(ctx, c, accounts, readPekko(ctx, source)); added != want || err != nil {
+				c.Fatalf("added %d events, %v, want %d", added, err, want)
+			}
+		}
+
+		for id, want := range reports {
+			if err := statements.Await(ctx, node, id); err != nil {
+				c.Fatal(err)
+			}
+			want.compare(c, id, faulttest.Must(balance.Ask(ctx, c, id, struct{}{})), faulttest.Must(statement(ctx, c, id, struct{}{})))
+		}
+
+		// The imported accounts are ordinary ones.
+		faulttest.Must(transfers.Run(ctx, c, "t1", Transfer{From: "a0", To: "a1", Cents: 5}))
+		for id, change := range map[string]int64{"a0": -5, "a1": 5} {
+			if got := faulttest.Must(balance.Ask(ctx, c, id, struct{}{})).Balance; got != reports[id].Balance+change {
+				c.Errorf("%s after a transfer: got %d, want %d", id, got, reports[id].Balance+change)
+			}
+		}
+	})
+}
+
+func TestConvert(t *testing.T) {
+	var compressed bytes.Buffer
+	w := gzip.NewWriter(&compressed)
+	faulttest.Must(w.Write([]byte(`{"cents":7,"text":"large"}`)))
+	if err := w.Close(); err != nil {
+		t.Fatal(err)
+	}
+
+	for _, tt := range []struct {
+		manifest, payload string
+		want              Event // nil for an error
+	}{
+		{"Account$Withdrawn", compressed.String(), Withdrawn{7, "large"}},
+		{"Account$Credited", `{"euros":1.15,"text":""}`, Deposited{Cents: 115}},
+		{"Account$Credited", `{"euros":1.155,"text":""}`, nil},
+		{"Account$Deposited", `{"cents":1,"currency":"USD"}`, nil},
+		{"Account$Closed", `{}`, nil},
+	} {
+		if got, err := convert(tt.manifest, []byte(tt.payload)); (err != nil) != (tt.want == nil) || (err == nil && got != tt.want) {
+			t.Errorf("%s %q: got %v, %v, want %v", tt.manifest, tt.payload, got, err, tt.want)
+		}
+	}
+}

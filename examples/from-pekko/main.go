@@ -1,0 +1,44 @@
+// From-pekko is the Apache Pekko bank in the directory pekko, ported to Holdfast. Its command "import" copies the
+// histories of the accounts from Pekko's journal. It is the example for docs/how-to/migrate-from-akka.md.
+package main
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/holdfast-go/holdfast"
+	"github.com/holdfast-go/holdfast/api"
+	"github.com/holdfast-go/holdfast/app"
+	"github.com/holdfast-go/holdfast/sharding"
+)
+
+const cluster = "ledger"
+
+func main() {
+	var importing importCmd
+	app.Program{
+		Config:   holdfast.Config{Cluster: cluster, HTTP: &holdfast.HTTP{Handler: routes}},
+		Setup:    setUp,
+		Commands: []app.Command{{Name: "import", Help: "Import the accounts from Pekko's journal.", Flags: &importing, Run: importing.run}},
+	}.Main()
+}
+
+func setUp(ctx context.Context, env *app.Env) error {
+	opened, view, err := env.OpenView(ctx)
+	if err != nil {
+		return err
+	}
+	db = opened
+	env.Config.Entities = []sharding.Entity{accounts, transfers, newStatements(view)}
+	return nil
+}
+
+func routes(node *holdfast.Node) http.Handler {
+	m := api.New(node)
+	api.Handle(m, "GET /accounts/{id}", balance)
+	api.Handle(m, "POST /accounts/{id}/deposits", deposit)
+	api.Handle(m, "POST /accounts/{id}/withdrawals", withdraw)
+	api.HandleFunc(m, "GET /accounts/{id}/statement", statement)
+	api.Workflow(m, "/transfers/{id}", transfers)
+	return m
+}

@@ -1,0 +1,2 @@
+// Package imports tests persistence.Import on simulated clusters.
+package imports

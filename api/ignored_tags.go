@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/holdfast-go/holdfast/internal/encoding/jsontype"
+	"github.com/holdfast-go/holdfast/internal/input/constraints"
 )
 
 // warnIgnoredTags logs one warning if a route's request has tags that other frameworks enforce. They are not an error,
@@ -33,7 +34,7 @@ func (rt *route) warnIgnoredTags() {
 // findTags describes each use of the given tags in a route's request, at any depth.
 func (rt *route) findTags(tags ...string) (found []string) {
 	for t := range jsontype.Structs(rt.in) {
-		if hidesFields(t) {
+		if constraints.HidesFields(t) {
 			continue
 		}
 		for _, f := range jsontype.Fields(t) {

@@ -16,8 +16,10 @@ const cluster = "ledger"
 
 func main() {
 	var importing importCmd
+	cfg := holdfast.Config{Cluster: cluster, HTTP: &holdfast.HTTP{Handler: routes}}
+	cfg.Management.AllowEntityCalls = true // for the method "correct"
 	app.Program{
-		Config:   holdfast.Config{Cluster: cluster, HTTP: &holdfast.HTTP{Handler: routes}},
+		Config:   cfg,
 		Setup:    setUp,
 		Commands: []app.Command{{Name: "import", Help: "Import the accounts from Pekko's journal.", Flags: &importing, Run: importing.run}},
 	}.Main()

@@ -80,7 +80,7 @@ func (s *Sweep) progress() Progress {
 		p.Obstacle, p.Cause = minor, minorCause
 	}
 	if s.cfg.Held {
-		p.Obstacle = "all work is held after a restore"
+		p.Obstacle = "all work is held for a restore or an import"
 	}
 	return p
 }

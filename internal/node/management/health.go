@@ -21,7 +21,9 @@ var builtIn = []string{"cluster", "shutdown", "session", "drain", "store", "memb
 func (s *Server) addChecks() error {
 	add := s.Health.AddCheck
 	if s.cfg.Held && s.cfg.Application {
-		closed := func(context.Context) error { return errors.New("closed, because the work is held for a restore or an import") }
+		closed := func(context.Context) error {
+			return errors.New("closed, because the work is held for a restore or an import")
+		}
 		if err := add(httpapi.Ready, "application port", closed); err != nil {
 			return err
 		}

@@ -14,9 +14,9 @@ import (
 
 	"github.com/holdfast-go/holdfast/bootstrap"
 	"github.com/holdfast-go/holdfast/bootstrap/discovery/static"
+	"github.com/holdfast-go/holdfast/cluster"
 	cs "github.com/holdfast-go/holdfast/coordinatedshutdown"
 	"github.com/holdfast-go/holdfast/httpapi"
-	"github.com/holdfast-go/holdfast/internal/cluster"
 	"github.com/holdfast-go/holdfast/internal/sim/memnet"
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
@@ -264,9 +264,9 @@ func TestLastOfThreeNodesContinues(t *testing.T) {
 func TestContradictionsAreFoundBeforeAnythingStarts(t *testing.T) {
 	_, err := Start(t.Context(), Config{
 		Cluster: "test", Host: "127.0.0.1", Roles: []string{"web"}, Timing: cluster.Timing{StableAfter: time.Second},
-		SplitBrain: SplitBrain{Strategy: sbr.StaticQuorum{Role: "core"}, AllowLossy: true},
+		SplitBrain: SplitBrain{Strategy: sbr.StaticQuorum{Role: "core"}},
 	})
-	for _, want := range []string{"quorum-size is 0", `the role "core", which is unknown`, "AllowLossy needs a store", "StableAfter 1s is not above SessionTTL 3s"} {
+	for _, want := range []string{"quorum-size is 0", `the role "core", which is unknown`, "StableAfter 1s is not above SessionTTL 3s"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q in it", err, want)
 		}
@@ -297,7 +297,6 @@ func TestNodeWithDifferentSettingsIsRejected(t *testing.T) {
 		}{
 			{"timing", func(c *Config) { c.Timing = cluster.FastTiming() }, "session ttl is 1.5s here and 3s in the cluster"},
 			{"strategy", func(c *Config) { c.SplitBrain.Strategy = sbr.DownAll{} }, "sbr.strategy is down-all here and keep-majority in the cluster"},
-			{"loss", func(c *Config) { c.SplitBrain.AllowLossy = true }, "sbr.allow-lossy is true here and false in the cluster"},
 		} {
 			d, err := static.Parse(first.ManagementAddr())
 			if err != nil {

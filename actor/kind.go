@@ -9,6 +9,8 @@ import (
 // third of the memory of an actor created by [Spawn]. It shares its settings with the
 // other actors of the Kind, and it skips the registration with the Proto.Actor library
 // that Spawn performs.
+//
+// Internal to Holdfast: it can change in any release.
 type Kind[M any] struct{ k *kind[M] }
 
 // NewKind returns a Kind whose actors use p. If p is invalid, the error lists all
@@ -17,6 +19,8 @@ type Kind[M any] struct{ k *kind[M] }
 //   - New, because each call to [Kind.Spawn] supplies the behavior.
 //   - MaxRestarts, because actors of a Kind do not restart.
 //   - Name, because names are generated.
+//
+// Internal to Holdfast: it can change in any release.
 func NewKind[M any](s *System, p Props[M]) (*Kind[M], error) {
 	var errs []error
 	if p.New != nil || p.MaxRestarts != 0 || p.Name != "" {

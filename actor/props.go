@@ -14,9 +14,9 @@ const (
 	MaxMailbox = 1 << 24
 	// DefaultWithin is the time over which failures are counted.
 	DefaultWithin = time.Minute
-	// MaxMaxRestarts is the largest value of Props.MaxRestarts. The actor records the
+	// maxMaxRestarts is the largest value of Props.MaxRestarts. The actor records the
 	// time of each failure.
-	MaxMaxRestarts = 1000
+	maxMaxRestarts = 1000
 )
 
 // Behavior handles the messages of one actor, one at a time. If Receive returns an error
@@ -78,8 +78,8 @@ func (p Props[M]) Validate() error {
 	if p.Mailbox < 0 || p.Mailbox > MaxMailbox {
 		errs = append(errs, fmt.Errorf("actor: Props.Mailbox is %d; use 1 to %d, or 0 for %d", p.Mailbox, MaxMailbox, DefaultMailbox))
 	}
-	if p.MaxRestarts < 0 || p.MaxRestarts > MaxMaxRestarts {
-		errs = append(errs, fmt.Errorf("actor: Props.MaxRestarts is %d; use 0 to %d", p.MaxRestarts, MaxMaxRestarts))
+	if p.MaxRestarts < 0 || p.MaxRestarts > maxMaxRestarts {
+		errs = append(errs, fmt.Errorf("actor: Props.MaxRestarts is %d; use 0 to %d", p.MaxRestarts, maxMaxRestarts))
 	}
 	if p.Within < 0 {
 		errs = append(errs, fmt.Errorf("actor: Props.Within is %s; use a positive duration, or 0 for %s", p.Within, DefaultWithin))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/holdfast-go/holdfast/internal/wiring/services"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/sharding"
 )
@@ -67,8 +68,7 @@ func (a addressable) exists(ctx context.Context, entityType, id string, m *shard
 	node := a.mux.node
 	stored := persistence.NewInspector(&sharding.Definition{Methods: map[string]*sharding.MethodDef{m.Name: m}}, node.Journal())
 	if stored == nil {
-		peeked, err := node.PeekEntity(ctx, entityType, id)
-		return peeked.InMemory, err
+		return services.Of(node).InMemory(ctx, entityType, id)
 	}
 	if node.Journal() == nil { // this node only calls the type, and must not lock its existing entities out
 		return true, nil

@@ -29,7 +29,7 @@ type sources struct {
 
 // vault returns the Vault of a request. keep is as in requestlog.Name.
 func (m *Mux) vault(keep bool) erasure.Vault {
-	return erasure.Vault{Store: m.node.Journal(), Void: persistence.Void, Keyrings: &m.keyrings, Router: m.node, ShortLived: !keep}
+	return erasure.Vault{Store: m.node.Journal(), Void: persistence.CancelCommand, Keyrings: &m.keyrings, Router: m.node, ShortLived: !keep}
 }
 
 // RouteAsk implements sharding.Router.

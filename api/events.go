@@ -486,7 +486,7 @@ func (e *events[S, E]) run(ctx context.Context) {
 	// Read the journal again once the subscription has taken effect, because events since the load may have had no
 	// notification.
 	settle, cancel := context.WithTimeout(ctx, watch.SettleFor) // other nodes publish only after they learn of the subscription
-	_ = e.m.node.PubSub().Settle(settle)
+	_ = e.m.node.PubSub().AwaitSubscriptions(settle)
 	cancel()
 	e.catchUp(ctx)
 

@@ -139,7 +139,7 @@ func (c *presence) run(ctx context.Context, n *holdfast.Node, topic pubsub.Topic
 
 	// The replies to the first announcement arrive only if the other nodes know of the subscription.
 	settle, cancel := context.WithTimeout(ctx, watch.SettleFor)
-	_ = n.PubSub().Settle(settle)
+	_ = n.PubSub().AwaitSubscriptions(settle)
 	cancel()
 
 	announce := func(ask bool) here {

@@ -64,7 +64,7 @@ func TestSecretAfterQueuedErasure(t *testing.T) {
 	})
 }
 
-// Void may share a batch with commands. It must not fail that batch if its command has run.
+// CancelCommand may share a batch with commands. It must not fail that batch if its command has run.
 func TestVoidInBatch(t *testing.T) {
 	accounts := newCounter("account")
 	runMetered(t, []sharding.Entity{accounts}, nil, func(m *meteredNode) {
@@ -81,7 +81,7 @@ func TestVoidInBatch(t *testing.T) {
 				if id == "" {
 					_, err = accounts.add.Ask(ctx, n, "a", 1)
 				} else {
-					got, err = persistence.Void(sharding.CommandID(ctx, id), n, "account", "a", add, 1)
+					got, err = persistence.CancelCommand(sharding.CommandID(ctx, id), n, "account", "a", add, 1)
 				}
 				if (id == "0" && got != 1) || (err != nil) != (id == "never") {
 					m.Errorf("call %q: got %v, %v", id, got, err)

@@ -9,7 +9,6 @@ import (
 	"log/slog"
 	"math"
 	"net/http"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,6 +17,7 @@ import (
 	"github.com/coder/websocket"
 
 	"github.com/holdfast-go/holdfast/httpapi"
+	"github.com/holdfast-go/holdfast/internal/encoding/clip"
 	"github.com/holdfast-go/holdfast/internal/server/connections"
 	"github.com/holdfast-go/holdfast/internal/wait"
 	"github.com/holdfast-go/holdfast/sharding"
@@ -320,7 +320,7 @@ func closeReason(p httpapi.Problem) string {
 	if p.Detail != "" && p.Detail != p.Code {
 		reason += ": " + p.Detail
 	}
-	return strings.ToValidUTF8(reason[:min(len(reason), maxReason)], "")
+	return clip.Text(reason, maxReason)
 }
 
 // closeWhenIdle closes the socket after the current message has been handled.

@@ -10,9 +10,9 @@ import (
 
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/app"
+	"github.com/holdfast-go/holdfast/cluster"
 	"github.com/holdfast-go/holdfast/cluster/member"
 	cs "github.com/holdfast-go/holdfast/coordinatedshutdown"
-	"github.com/holdfast-go/holdfast/internal/cluster"
 	"github.com/holdfast-go/holdfast/internal/testkit/porttest"
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/sbr"
@@ -86,7 +86,6 @@ func TestSettingsReachNode(t *testing.T) {
 		{"SplitBrain.Strategy", sbr.KeepOldest{Strict: true}, "--split-brain=down-all", sbr.DownAll{}},
 		{"SplitBrain.MaxVoters", 9, "--max-voters=0", 0},
 		{"SplitBrain.RequireHalf", true, "--require-half=false", false},
-		{"SplitBrain.AllowLossy", true, "--allow-lossy=false", false},
 		{"SplitBrain.KnownRoles", []string{"core"}, "--known-roles=web", []string{"web"}},
 		{"Evidence", noEvidence{}, "", nil},
 		{"Refusals", holdfast.DistrustRefusals, "--refusals=trust", holdfast.TrustRefusals},

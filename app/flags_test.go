@@ -14,8 +14,8 @@ import (
 
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/bootstrap"
+	"github.com/holdfast-go/holdfast/cluster"
 	"github.com/holdfast-go/holdfast/coordinatedshutdown"
-	"github.com/holdfast-go/holdfast/internal/cluster"
 	"github.com/holdfast-go/holdfast/sbr"
 )
 
@@ -84,9 +84,8 @@ func TestServeRejectsContradictions(t *testing.T) {
 		{"nothing to join", "--no-new-cluster-enabled", "there is nothing to join"},
 		{"drain longer than the shutdown", "--drain-idle=60s", "--drain-idle is 1m0s: it must be 0 to less than 1m0s"},
 		{"no time to shut down", "--shutdown-deadline=0s", "--shutdown-deadline"},
-		{"a strategy", "--split-brain=static-quorum --split-brain-param=quorum-size=2 --contact-points=a:1,b:1,c:1 --allow-lossy --patience=1m", ""},
+		{"a strategy", "--split-brain=static-quorum --split-brain-param=quorum-size=2 --contact-points=a:1,b:1,c:1 --patience=1m", ""},
 		{"even number of voters", "--max-voters=8", "--max-voters must be"},
-		{"half required and not", "--allow-lossy --require-half", "--allow-lossy and --require-half contradict each other"},
 		{"unknown strategy", "--split-brain=keep-all", `strategy "keep-all" is unknown: use keep-majority`},
 		{"unknown parameter", "--split-brain-param=quorum-size=2", `keep-majority: parameter "quorum-size" is unknown`},
 		{"no quorum size", "--split-brain=static-quorum", "quorum-size is 0"},
@@ -102,7 +101,6 @@ func TestServeRejectsContradictions(t *testing.T) {
 		{"certificates", "--cluster-tls-cert=a --cluster-tls-key=b --cluster-tls-ca=c --management-tls-cert=a --management-tls-key=b --management-tls-client-ca=c --management-tls-client-for=ops --tls-server-name=n", ""},
 		{"a name without certificates", "--tls-server-name=n", "--tls-server-name needs"},
 		{"more traces than requests", "--trace-ratio=2", "--trace-ratio is 2"},
-		{"unknown retries", "--retries=on", `HOLDFAST_RETRIES must be replay or live; got "on"`},
 		{"negative margin", "--stable-margin=-1s", "--stable-margin is -1s"},
 	}
 	for _, tt := range tests {
@@ -112,19 +110,6 @@ func TestServeRejectsContradictions(t *testing.T) {
 				t.Errorf("serve %s: got %v, want %q", tt.args, err, tt.want)
 			}
 		})
-	}
-}
-
-func TestRetriesSetting(t *testing.T) {
-	for _, inProgram := range []bool{false, true} {
-		for value, want := range map[string]bool{"": inProgram, "live": true, "replay": false} {
-			t.Setenv("HOLDFAST_RETRIES", value)
-			p := testProgram()
-			p.Config.LiveRetries = inProgram
-			if c, err := configured(t, p, ""); err != nil || c.LiveRetries != want {
-				t.Errorf("%q with the default %v: got %v, %v; want %v", value, inProgram, c.LiveRetries, err, want)
-			}
-		}
 	}
 }
 
@@ -196,11 +181,10 @@ func TestVariablesAreNormalized(t *testing.T) {
 	}{
 		{"HOLDFAST_REQUEST_TIMEOUT=", func(c served) bool { return c.RequestTimeout == defaults.RequestTimeout }},
 		{"HOLDFAST_PROFILE=", func(c served) bool { return c.Profile == "default" }},
-		{"HOLDFAST_ALLOW_LOSSY=", func(c served) bool { return !c.AllowLossy }},
-		{"HOLDFAST_ALLOW_LOSSY=on", func(c served) bool { return c.AllowLossy }},
-		{"HOLDFAST_ALLOW_LOSSY=No", func(c served) bool { return !c.AllowLossy }},
+		{"HOLDFAST_REQUIRE_HALF=", func(c served) bool { return !c.RequireHalf }},
+		{"HOLDFAST_REQUIRE_HALF=on", func(c served) bool { return c.RequireHalf }},
+		{"HOLDFAST_REQUIRE_HALF=No", func(c served) bool { return !c.RequireHalf }},
 		{"HOLDFAST_MAX_VOTERS=9", func(c served) bool { return c.MaxVoters == 9 }},
-		{"HOLDFAST_REQUIRE_HALF=yes", func(c served) bool { return c.RequireHalf }},
 		{"HOLDFAST_TENANTS=", func(c served) bool { return reflect.DeepEqual(c.Tenants, defaults.Tenants) }},
 		{"HOLDFAST_TENANTS=tenant-a, tenant-b,", func(c served) bool { return reflect.DeepEqual(c.Tenants, List{"tenant-a", "tenant-b"}) }},
 		{"HOLDFAST_CONTACT_POINTS=a:1 , b:2", func(c served) bool { return reflect.DeepEqual(c.ContactPoints, List{"a:1", "b:2"}) }},
@@ -257,11 +241,11 @@ func TestUnknownVariables(t *testing.T) {
 func TestAllInvalidValuesAreReported(t *testing.T) {
 	t.Setenv("HOLDFAST_REQEST_TIMEOUT", "1s")
 	t.Setenv("HOLDFAST_PATIENCE", "soon")
-	t.Setenv("HOLDFAST_ALLOW_LOSSY", "perhaps")
+	t.Setenv("HOLDFAST_REQUIRE_HALF", "perhaps")
 	_, err := parseServe("--drain-idle=5", "--remittance-attempts", "many", "--log-level=loud", "--zoen=a")
 	for _, want := range []string{
 		"there is no setting HOLDFAST_REQEST_TIMEOUT: did you mean HOLDFAST_REQUEST_TIMEOUT?", `HOLDFAST_PATIENCE is "soon": it must be a time`,
-		`HOLDFAST_ALLOW_LOSSY is "perhaps": it must be true or false`, `--drain-idle is "5"`, `--remittance-attempts is "many": it must be a whole number`,
+		`HOLDFAST_REQUIRE_HALF is "perhaps": it must be true or false`, `--drain-idle is "5"`, `--remittance-attempts is "many": it must be a whole number`,
 		"it must be debug, info, warn or error", "unknown argument --zoen: did you mean --zone?",
 	} {
 		if err == nil || !strings.Contains(err.Error(), want) {

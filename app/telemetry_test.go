@@ -11,6 +11,7 @@ import (
 
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/app"
+	"github.com/holdfast-go/holdfast/internal/telemetry"
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/observe"
 )
@@ -40,7 +41,7 @@ func exportedBy(t *testing.T) (node string, received map[string]string) {
 	p.Background = func(ctx context.Context, n *holdfast.Node) error {
 		defer stop()
 		node = string(n.Self().ID)
-		observe.HTTP(http.NotFoundHandler(), nil, tracing).ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, http.MethodGet, "/", nil))
+		telemetry.HTTP(http.NotFoundHandler(), nil, tracing).ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, http.MethodGet, "/", nil))
 		return nil
 	}
 	if code, stderr := serve(ctx, t, p, "--journal=memory", "--trace-ratio=1", "--app-version=7.1.0"); code != 0 {

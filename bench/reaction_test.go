@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast"
+	"github.com/holdfast-go/holdfast/internal/record/bell"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/open"
@@ -26,11 +27,12 @@ import (
 type unrelayed struct {
 	persistence.Bindable
 
-	bell *persistence.Bell
+	bell *bell.Bell
 }
 
 func (u unrelayed) BindStore(store journal.Journal, o persistence.BindOptions) sharding.Entity {
-	o.Bell = u.bell
+	own := *o.Services
+	own.Bell, o.Services = u.bell, &own
 	return u.Bindable.BindStore(store, o)
 }
 
@@ -96,7 +98,7 @@ func BenchmarkReaction(b *testing.B) {
 		}
 		b.Cleanup(func() { _ = store.Close() })
 		wg.Go(func() {
-			bell := persistence.NewBell()
+			bell := bell.New()
 			if nodes[i], err = startNode(within(b), targets, ports[i], store, woken.source, woken.reaction, unrelayed{polling.source, bell}, unrelayed{polling.reaction, bell}); err != nil {
 				b.Error(err)
 			}

@@ -16,19 +16,21 @@ type Seed struct {
 	Status string `json:"status"`
 }
 
-// MaxSeeds is the maximum number of seeds in a probe response.
-const MaxSeeds = 5
+// maxSeeds is the maximum number of seeds in a probe response.
+const maxSeeds = 5
 
-// SeedsOf chooses up to [MaxSeeds] members of v through which other nodes can join. It
+// SeedsOf chooses a few members of v through which other nodes can join. It
 // prefers members that are Up, and then older members, because those are likely to stay
 // in the cluster longest. It never chooses a member that is Exiting, Down or Removed.
+//
+// Internal to Holdfast: it can change in any release.
 func SeedsOf(v member.View) []Seed {
 	members := slices.DeleteFunc(slices.Clone(v.Members), func(m member.Member) bool { return seedRank(m.Status) == seedNever })
 	slices.SortFunc(members, func(a, b member.Member) int {
 		return cmp.Or(cmp.Compare(seedRank(a.Status), seedRank(b.Status)), member.CompareAge(a, b))
 	})
 	seeds := []Seed{}
-	for _, m := range members[:min(len(members), MaxSeeds)] {
+	for _, m := range members[:min(len(members), maxSeeds)] {
 		seeds = append(seeds, Seed{ID: m.ID, Addr: m.Addr, Status: m.Status.String()})
 	}
 	return seeds

@@ -40,12 +40,12 @@ func TestSeedNodesHandler(t *testing.T) {
 		t.Errorf("headers got %q, want json that is not stored", got)
 	}
 
-	for range 2 * MaxSeeds {
+	for range 2 * maxSeeds {
 		answer.SeedNodes = append(answer.SeedNodes, answer.SeedNodes[0])
 	}
 	var back SeedNodes
-	if err := json.Unmarshal(get(http.MethodGet).Body.Bytes(), &back); err != nil || len(back.SeedNodes) != MaxSeeds {
-		t.Errorf("with too many seeds got %d (%v), want %d", len(back.SeedNodes), err, MaxSeeds)
+	if err := json.Unmarshal(get(http.MethodGet).Body.Bytes(), &back); err != nil || len(back.SeedNodes) != maxSeeds {
+		t.Errorf("with too many seeds got %d (%v), want %d", len(back.SeedNodes), err, maxSeeds)
 	}
 	if rec := get(http.MethodPost); rec.Code != http.StatusMethodNotAllowed || rec.Header().Get("Allow") != "GET, HEAD" {
 		t.Errorf("POST got %d, want 405 with Allow", rec.Code)
@@ -76,7 +76,7 @@ func TestInvalidAnswersAreRefused(t *testing.T) {
 		{"seed with port 0", change(`10.0.0.2:25520`, `10.0.0.2:0`), "1..65535"},
 		{"seed with a long address", change(`10.0.0.2:25520`, strings.Repeat("x", 400)+":1"), "300 bytes"},
 		{"seeds without generation", change(`"generation":3`, `"generation":0`), "without a generation"},
-		{"too many seeds", change(`}]`, `}`+strings.Repeat(`,{"id":"b","addr":"10.0.0.2:1"}`, MaxSeeds)+`]`), "at most 5"},
+		{"too many seeds", change(`}]`, `}`+strings.Repeat(`,{"id":"b","addr":"10.0.0.2:1"}`, maxSeeds)+`]`), "at most 5"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/encoding/clip"
 	"github.com/holdfast-go/holdfast/internal/encoding/valuediff"
 	"github.com/holdfast-go/holdfast/internal/sim/rig"
 	"github.com/holdfast-go/holdfast/sharding"
@@ -163,10 +164,4 @@ func (s seen) String() string {
 	return fmt.Sprintf("%s: %s/%s %s %s through %s after %v: %s", who, s.typ, s.id, s.verb, abbreviate(s.request), s.via, s.took.Round(time.Millisecond), outcome)
 }
 
-func abbreviate(v any) string {
-	text := valuediff.Text(v)
-	if len(text) > shownValue {
-		text = strings.ToValidUTF8(text[:shownValue], "") + "…"
-	}
-	return text
-}
+func abbreviate(v any) string { return clip.End(valuediff.Text(v), shownValue) }

@@ -70,7 +70,7 @@ func (c *Cluster) checkLoads(release string, entities []sharding.Entity) {
 		if !ok {
 			continue
 		}
-		for id, err := range persistence.Refused(c.ctx, c.rig.Store, typ) {
+		for id, err := range persistence.Unloadable(c.ctx, c.rig.Store, typ) {
 			refused = append(refused, fmt.Sprintf("%s/%s: %v", e.Definition().Name, id, err))
 		}
 	}

@@ -127,6 +127,8 @@ type EventShard struct {
 }
 
 // EventsConfig configures [Events].
+//
+// Internal to Holdfast: it can change in any release.
 type EventsConfig struct {
 	// Buffer is the maximum number of events queued for one reader. A reader whose buffer overflows
 	// is dropped. Defaults to 128.
@@ -171,6 +173,8 @@ var (
 )
 
 // NewEvents returns an Events, or an error if c is invalid.
+//
+// Internal to Holdfast: it can change in any release.
 func NewEvents(c EventsConfig) (*Events, error) {
 	if c.Buffer < 0 || c.Readers < 0 || c.Heartbeat < 0 || c.WriteTimeout < 0 {
 		return nil, errors.New("httpapi: EventsConfig has a negative value: use a positive one, or 0 for the default")

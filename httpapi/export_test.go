@@ -33,3 +33,5 @@ var (
 	ParseOrderForm  = parseOrderForm
 	ParseEventTypes = parseEventTypes
 )
+
+var ParseStatus = statusNamed

@@ -68,6 +68,8 @@ type Report struct {
 }
 
 // HealthConfig configures a [Health].
+//
+// Internal to Holdfast: it can change in any release.
 type HealthConfig struct {
 	// CheckTimeout limits each run of a check. Defaults to 1 s.
 	CheckTimeout time.Duration
@@ -94,6 +96,8 @@ type Health struct {
 }
 
 // NewHealth returns a Health without gates or checks, which reports ok.
+//
+// Internal to Holdfast: it can change in any release.
 func NewHealth(c HealthConfig) *Health {
 	h := &Health{timeout: c.CheckTimeout, failureStatus: http.StatusServiceUnavailable, log: c.Logger, checks: map[Kind][]*check{}, last: map[Kind]string{}}
 	if c.FailureStatus == http.StatusInternalServerError {

@@ -96,6 +96,8 @@ type MoveWaited struct {
 }
 
 // MovesConfig configures [Moves].
+//
+// Internal to Holdfast: it can change in any release.
 type MovesConfig struct {
 	// Keep is the number of recent moves to keep. Defaults to 512.
 	Keep int
@@ -133,6 +135,8 @@ type earlier struct {
 }
 
 // NewMoves returns a Moves, or an error if c is invalid.
+//
+// Internal to Holdfast: it can change in any release.
 func NewMoves(c MovesConfig) (*Moves, error) {
 	if c.Keep < 0 || c.Keep > maxMoves {
 		return nil, fmt.Errorf("httpapi: MovesConfig.Keep is %d: use 1 to %d, or 0 for the default", c.Keep, maxMoves)

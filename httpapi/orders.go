@@ -20,6 +20,8 @@ import (
 )
 
 // Operator executes admin operations and provides the cluster's placement data.
+//
+// Internal to Holdfast: it can change in any release.
 type Operator interface {
 	// Order has the cluster's leader execute an admin operation. It can be called on any
 	// node. If it returns a [*Problem], the server sends that Problem to the client. The

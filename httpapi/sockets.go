@@ -60,6 +60,8 @@ type Socket struct {
 }
 
 // NewSockets returns a Sockets, or an error if c is invalid.
+//
+// Internal to Holdfast: it can change in any release.
 func NewSockets(c SocketsConfig) (*Sockets, error) {
 	c.Spread = cmp.Or(c.Spread, DefaultSocketSpread)
 	c.Batch = cmp.Or(c.Batch, DefaultSocketBatch)

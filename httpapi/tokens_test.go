@@ -3,20 +3,21 @@ package httpapi
 import (
 	"bytes"
 	"crypto/sha256"
+	"log/slog"
 	"slices"
+	"strings"
 	"testing"
 )
 
-func TestTokensOnOneLineAreAllAccepted(t *testing.T) {
-	sum := func(token string) hashed { return sha256.Sum256([]byte(token)) }
-	const one, two = "abcdefghijklmnop", "qrstuvwxyz123456"
-	for line, want := range map[string][]hashed{
-		one + ", " + two: {sum(one), sum(two)}, one + "," + two: {sum(one + "," + two), sum(one), sum(two)},
-		one + ",short": {sum(one + ",short")}, // a part that anybody can guess is no token
-	} {
-		if got, err := parseTokens([][]byte{[]byte(line)}); err != nil || !slices.Equal(got, want) {
-			t.Errorf("%s: got %d tokens, %v, want %d", line, len(got), err, len(want))
-		}
+func TestLineWithCommaIsOneToken(t *testing.T) {
+	const line = "abcdefghijklmnop,qrstuvwxyz123456"
+	var log strings.Builder
+	got, err := parseTokens(slog.New(slog.NewTextHandler(&log, nil)), [][]byte{[]byte(line)})
+	if err != nil || !slices.Equal(got, []hashed{sha256.Sum256([]byte(line))}) {
+		t.Errorf("got %d tokens, %v; want the whole line", len(got), err)
+	}
+	if !strings.Contains(log.String(), "comma") || strings.Contains(log.String(), "abcdef") {
+		t.Errorf("got the log %q, want a warning about the comma without the token", log.String())
 	}
 }
 
@@ -25,14 +26,14 @@ func FuzzTokens(f *testing.F) {
 		f.Add([]byte(s))
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
-		tokens, err := parseTokens([][]byte{data})
+		tokens, err := parseTokens(slog.New(slog.DiscardHandler), [][]byte{data})
 		if err != nil {
 			if tokens != nil {
 				t.Errorf("%q: got %d tokens besides %v", data, len(tokens), err)
 			}
 			return
 		}
-		if n := bytes.Count(data, []byte("\n")) + 2*bytes.Count(data, []byte(",")) + 1; len(tokens) > n || len(tokens) > maxTokens {
+		if n := bytes.Count(data, []byte("\n")) + 1; len(tokens) > n || len(tokens) > maxTokens {
 			t.Errorf("%q: got %d tokens of %d lines", data, len(tokens), n)
 		}
 	})

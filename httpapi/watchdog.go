@@ -17,6 +17,8 @@ const (
 )
 
 // WatchdogConfig configures a [Watchdog].
+//
+// Internal to Holdfast: it can change in any release.
 type WatchdogConfig struct {
 	// Bound is how long a loop may go without an iteration before the watchdog reports it
 	// as stuck. Time during which the whole process was suspended or starved of CPU does
@@ -31,6 +33,8 @@ type WatchdogConfig struct {
 // Watchdog detects loops that have stopped making progress, for example because of a
 // deadlock or a call that never returns. When a loop is stuck, [Watchdog.Check] fails the
 // liveness probe, so that the platform replaces the process.
+//
+// Internal to Holdfast: it can change in any release.
 type Watchdog struct {
 	maxIdleTicks int
 
@@ -48,6 +52,8 @@ type watchedLoop struct {
 }
 
 // NewWatchdog returns a Watchdog, or an error if c is invalid.
+//
+// Internal to Holdfast: it can change in any release.
 func NewWatchdog(c WatchdogConfig) (*Watchdog, error) {
 	bound := cmp.Or(c.Bound, defaultWatchdogBound)
 	if bound < 5*time.Second || bound%watchdogTick != 0 {

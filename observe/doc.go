@@ -10,7 +10,7 @@
 //
 //   - [NewTracing] enables tracing.
 //   - [LogHandler] adds trace and span IDs to log records.
-//   - [Metrics.MeterProvider] publishes your own metrics with the node's.
+//   - holdfast.Node.MeterProvider publishes your own metrics with the node's.
 //   - [Catalog] lists every metric. The [metrics reference] is generated from it.
 //
 // The node sets up the rest.
@@ -22,8 +22,6 @@
 //	   ▼                                  ▼
 //	Metrics ──▶ /metrics (Prometheus)   Tracing ──▶ the program's TracerProvider
 //	        └─▶ a Reader (OTLP, …)               └─▶ W3C trace context between nodes
-//
-// No other Holdfast package imports OpenTelemetry.
 //
 // # Guarantees
 //

@@ -4,8 +4,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"net/http"
-	"net/http/httptest"
 	"strings"
 
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
@@ -37,33 +35,6 @@ func ExampleLogHandler() {
 
 	fmt.Println(strings.Contains(out.String(), "trace_id="+span.SpanContext().TraceID().String()))
 	// Output: true
-}
-
-func ExampleMetrics_MeterProvider() {
-	// A node creates its own Metrics. This example uses a standalone one.
-	metrics, err := observe.NewMetrics(observe.MetricsConfig{Cluster: "shop"})
-	if err != nil {
-		fmt.Println(err)
-		return
-	}
-
-	checkouts, err := metrics.MeterProvider().Meter("shop").Int64Counter("shop.checkouts")
-	if err != nil {
-		fmt.Println(err)
-		return
-	}
-
-	ctx := context.Background()
-	checkouts.Add(ctx, 1)
-
-	w := httptest.NewRecorder()
-	metrics.Handler().ServeHTTP(w, httptest.NewRequestWithContext(ctx, http.MethodGet, "/metrics", nil))
-	for line := range strings.Lines(w.Body.String()) {
-		if strings.HasPrefix(line, "shop_") {
-			fmt.Print(line)
-		}
-	}
-	// Output: shop_checkouts_total 1
 }
 
 func ExampleCatalog() {

@@ -151,7 +151,6 @@ package persistence
 //	replay               long load               its goroutine; replays.mu to find it  replays.go
 //	handled              entity type on a node   handled.mu                            retain_projections.go
 //	scanner              entity type on a node   its goroutine; indexing for the cache reminder_scan.go
-//	Bell                 node                    Bell.mu                               bell.go
 //	shardlog.Fence       assignment of a shard   Fence.mu                              internal/shardlog
 //	reminders.Scheduler  entity type on a node   see its package                       internal/reminders
 //

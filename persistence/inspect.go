@@ -14,7 +14,7 @@ import (
 // does not start the entities, and its caller does not need to know their Go types.
 // An Inspector is safe for concurrent use.
 //
-// Deprecated: Internal to Holdfast. Use [Type.Load] and [Type.History].
+// Internal to Holdfast: it can change in any release.
 type Inspector struct {
 	kind     *kind
 	settings *Settings
@@ -23,7 +23,7 @@ type Inspector struct {
 
 // Inspected is the stored state of an entity.
 //
-// Deprecated: Internal to Holdfast. Use [Type.Load] and [Type.History].
+// Internal to Holdfast: it can change in any release.
 type Inspected struct {
 	// Result contains the entity's state, unless Err is set. Result.Seq is valid even if Err
 	// is set.
@@ -38,7 +38,7 @@ type Inspected struct {
 // from this package, although it may be wrapped by a proxy or a workflow. For any other
 // type, NewInspector returns nil.
 //
-// Deprecated: Internal to Holdfast. Use [Type.Load] and [Type.History].
+// Internal to Holdfast: it can change in any release.
 func NewInspector(d *sharding.Definition, store journal.Streams) *Inspector {
 	for _, def := range d.Methods {
 		m, _ := def.Invoke.(method)

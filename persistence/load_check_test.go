@@ -26,7 +26,7 @@ func TestRefusedListsUnreadableEntities(t *testing.T) {
 	b.mustDeposit(t, newNode(t, "node-1", b.accounts, store, 1), "of another type", 5, 5)
 	before := persistence.NewType("fees", func(s flat, e feeV1) flat { return flat{s.Balance + e.Units*100} })
 	persistence.Event[feeV1](before, "fee")
-	got := maps.Collect(persistence.Refused(t.Context(), store, before))
+	got := maps.Collect(persistence.Unloadable(t.Context(), store, before))
 	if len(got) != 1 || !contains(got["cents"], `event 1, a "fee"`, "it has version 2") {
 		t.Errorf("by the previous release: got %v, want the one with cents", got)
 	}
@@ -41,10 +41,10 @@ func TestRefusedListsUnreadableEntities(t *testing.T) {
 	if got := log.String(); strings.Count(got, "\n") != 1 || !strings.Contains(got, "level=WARN") || !strings.Contains(got, "entity_id=cents") || !strings.Contains(got, "it has version 2") {
 		t.Errorf("got the log %q, want one line that names the entity, the event and its version", got)
 	}
-	if got := maps.Collect(persistence.Refused(t.Context(), store, next)); len(got) > 0 {
+	if got := maps.Collect(persistence.Unloadable(t.Context(), store, next)); len(got) > 0 {
 		t.Errorf("by the release itself: got %v, want none", got)
 	}
-	if got := maps.Collect(persistence.Refused(t.Context(), struct{ journal.Journal }{store}, before)); !contains(got[""], "cannot list") {
+	if got := maps.Collect(persistence.Unloadable(t.Context(), struct{ journal.Journal }{store}, before)); !contains(got[""], "cannot list") {
 		t.Errorf("of a store that is no Lister: got %v, want an error that says so", got)
 	}
 }

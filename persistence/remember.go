@@ -19,7 +19,7 @@ import (
 // BindMemory returns e unchanged if the type does not set Remember. Event-sourced types are
 // also returned unchanged, because they already record their active entities.
 //
-// Deprecated: Internal to Holdfast. Set Remember and add the type to holdfast.Config.Entities.
+// Internal to Holdfast: it can change in any release.
 func BindMemory(e sharding.Entity, store journal.Journal, o BindOptions) sharding.Entity {
 	d := e.Definition()
 	if store == nil || !d.Remember || d.Memory != nil {

@@ -402,7 +402,7 @@ func TestRememberedEntitiesSurviveAnotherNumberOfShards(t *testing.T) {
 			store := memory.New()
 			for i, n := range numbers {
 				typ, add := rooms(store, func(s *sharding.Settings) { s.Shards = n })
-				if err := journal.Own(t.Context(), store, "test", map[string]int{"room": n}); err != nil {
+				if err := journal.RecordOwner(t.Context(), store, "test", map[string]int{"room": n}); err != nil {
 					t.Fatal(err)
 				}
 				w := worldOf(t, uint64(2*i+1), 2, typ)

@@ -14,7 +14,7 @@ import (
 // A node reads the reminders of a newly acquired shard in the background, so that shard's
 // entities may be missing at first.
 //
-// Deprecated: Internal to Holdfast. Declare reminders with [Remind], and the node runs them.
+// Internal to Holdfast: it can change in any release.
 func Reminded(bound sharding.Entity) iter.Seq2[string, time.Time] {
 	b, _ := bound.(boundEntity)
 	return func(yield func(string, time.Time) bool) {

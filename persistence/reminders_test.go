@@ -194,7 +194,7 @@ func TestRemindersSurviveAnotherNumberOfShards(t *testing.T) {
 			for i, n := range numbers {
 				o := newOrders()
 				o.Shards = n
-				if err := journal.Own(t.Context(), store, "test", map[string]int{"account": n}); err != nil {
+				if err := journal.RecordOwner(t.Context(), store, "test", map[string]int{"account": n}); err != nil {
 					t.Fatal(err)
 				}
 

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/record/bell"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
@@ -45,7 +46,7 @@ func (h *handled) handledUntil(slice int, t, now time.Time) time.Time {
 }
 
 // run asks the projections about the requested slices.
-func (h *handled) run(ctx context.Context, entityType string, follow []Unhandled, timeout time.Duration, log *slog.Logger) {
+func (h *handled) run(ctx context.Context, entityType string, follow []bell.Unhandled, timeout time.Duration, log *slog.Logger) {
 	for {
 		select {
 		case slice := <-h.wanted:
@@ -62,7 +63,7 @@ func (h *handled) run(ctx context.Context, entityType string, follow []Unhandled
 
 // askProjections returns the time before which all projections have handled the events of a slice, with a margin for
 // clock skew. ok is false if one of them fails to respond.
-func askProjections(ctx context.Context, entityType string, follow []Unhandled, slice int, timeout time.Duration, log *slog.Logger) (until time.Time, ok bool) {
+func askProjections(ctx context.Context, entityType string, follow []bell.Unhandled, slice int, timeout time.Duration, log *slog.Logger) (until time.Time, ok bool) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for _, f := range follow {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/internal/testkit/shardtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
+	"github.com/holdfast-go/holdfast/internal/wiring/services"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
@@ -77,14 +78,14 @@ func TestKeepEventsAppliesAfterErase(t *testing.T) {
 }
 
 func TestKeepEventsWaitsForProjections(t *testing.T) {
-	p, store, bell := newPeople(0), memory.New(), persistence.NewBell()
+	p, store, shared := newPeople(0), memory.New(), services.NewWithBell()
 	p.KeepEvents, p.SnapshotEvery = time.Hour, 10
 	now := time.Now()
 	var since atomic.Pointer[time.Time] // the projection stands at an event of then
 	began := now
 	since.Store(&began)
-	bell.Need("person", func(context.Context, int) (time.Time, error) { return *since.Load(), nil })
-	n := newNodeWith(t, "node-1", p, store, 1, persistence.BindOptions{Now: func() time.Time { return now }, Bell: bell})
+	shared.Bell.Need("person", func(context.Context, int) (time.Time, error) { return *since.Load(), nil })
+	n := newNodeWith(t, "node-1", p, store, 1, persistence.BindOptions{Now: func() time.Time { return now }, Services: shared})
 	ctx, cancel := context.WithCancel(t.Context())
 	var background sync.WaitGroup
 	background.Go(func() { n.def.Background(ctx, sharding.Local{}) })

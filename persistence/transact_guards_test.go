@@ -10,6 +10,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/internal/testkit/shardtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
+	"github.com/holdfast-go/holdfast/internal/wiring/services"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
@@ -100,15 +101,15 @@ func TestTransactRevertsRejectedStep(t *testing.T) {
 
 func TestTransactNotifiesFollowersAndViews(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, bell := newBooks(), persistence.NewBell()
+		b, shared := newBooks(), services.NewWithBell()
 		followed := map[string]chan persistence.Appended{"a": make(chan persistence.Appended, 2), "b": make(chan persistence.Appended, 2)}
-		node := hostAlone(t, memory.New(), persistence.BindOptions{Bell: bell, Followers: func(_, id string) func(persistence.Appended) {
+		node := hostAlone(t, memory.New(), persistence.BindOptions{Services: shared, Followers: func(_, id string) func(persistence.Appended) {
 			return func(a persistence.Appended) { followed[id] <- a }
 		}}, b.tills)
 		woken := map[string]chan struct{}{}
 		for id := range followed {
 			woken[id] = make(chan struct{}, 1)
-			defer bell.Listen(journal.SliceOf("till", id), woken[id])()
+			defer shared.Bell.Listen(journal.SliceOf("till", id), woken[id])()
 		}
 		if err := persistence.Transact(withinAMinute(t), node, b.add(aTill, "a", 1), b.add(aTill, "b", 1)); err != nil {
 			t.Fatal(err)

@@ -14,7 +14,7 @@ func TestVoidBeforeAndAfterCommand(t *testing.T) {
 	b, _, n := bankAtNode(t)
 	b.mustDeposit(t, n, "a", 100, 100)
 	void := func(ctx context.Context) (any, error) {
-		return persistence.Void(ctx, n, "account", "a", b.accounts.CallDefinition().Methods["withdraw"], Withdraw{30})
+		return persistence.CancelCommand(ctx, n, "account", "a", b.accounts.CallDefinition().Methods["withdraw"], Withdraw{30})
 	}
 	ran, never := sharding.CommandID(t.Context(), "ran"), sharding.CommandID(t.Context(), "never")
 	want, err := b.withdraw.Ask(ran, n, "a", Withdraw{30})

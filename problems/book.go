@@ -9,6 +9,8 @@ import (
 )
 
 // Book tracks the problems that one node sees, and logs when each starts and is resolved.
+//
+// Internal to Holdfast: it can change in any release.
 type Book struct {
 	log *slog.Logger
 
@@ -18,6 +20,8 @@ type Book struct {
 }
 
 // NewBook returns an empty book.
+//
+// Internal to Holdfast: it can change in any release.
 func NewBook(log *slog.Logger) *Book { return &Book{log: log} }
 
 // Update sets the node's current problems to found, and reports whether any problem started

@@ -114,7 +114,7 @@ func benchmarkFanOut(b *testing.B, subscribers int) float64 {
 		})
 	}
 
-	if err := nodes[1].Settle(ctx); err != nil {
+	if err := nodes[1].AwaitSubscriptions(ctx); err != nil {
 		b.Fatal(err)
 	}
 	b.ReportAllocs()

@@ -25,7 +25,7 @@
 //   - the send queue to a node is full (see Stats.Unsent);
 //   - the subscriber's buffer is full (see Stats.Dropped); or
 //   - the subscription is only a few milliseconds old and has not reached the
-//     publishing node yet (see [PubSub.Settle]).
+//     publishing node yet (see [PubSub.AwaitSubscriptions]).
 //
 // If you can't afford to lose data, store it in an entity and use a topic only
 // to signal that the entity has changed.

@@ -3,7 +3,7 @@ package pubsub
 import "errors"
 
 var (
-	// ErrStopped is returned by Publish, Subscribe and Settle after the node has
+	// ErrStopped is returned by Publish, Subscribe and AwaitSubscriptions after the node has
 	// shut down.
 	ErrStopped = errors.New("pubsub: stopped")
 	// ErrTooLarge is returned by Publish if the encoded message exceeds MaxMessage. The

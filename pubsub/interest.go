@@ -269,18 +269,18 @@ func (ps *PubSub) removeRemoteSubscriber(p *peer, h uint64) {
 	ps.remote[h] = left
 }
 
-// wakeSettled wakes any goroutines blocked in Settle. ps.mu must be held.
+// wakeSettled wakes any goroutines blocked in AwaitSubscriptions. ps.mu must be held.
 func (ps *PubSub) wakeSettled() {
 	close(ps.settled)
 	ps.settled = make(chan struct{})
 }
 
-// Settle blocks until every peer has acknowledged this node's subscriptions. From then
+// AwaitSubscriptions blocks until every peer has acknowledged this node's subscriptions. From then
 // on, the peers forward newly published messages to this node.
 //
-// Settle returns an error if ctx is done first, for example because a peer is
+// AwaitSubscriptions returns an error if ctx is done first, for example because a peer is
 // unreachable. It returns [ErrStopped] if the node has shut down.
-func (ps *PubSub) Settle(ctx context.Context) error {
+func (ps *PubSub) AwaitSubscriptions(ctx context.Context) error {
 	for {
 		ps.mu.RLock()
 		settled, stopped := ps.settled, ps.stopped

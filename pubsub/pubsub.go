@@ -93,7 +93,7 @@ type PubSub struct {
 	hashes  map[uint64]int
 	remote  map[uint64][]*peer
 	stopped bool
-	// interest counts subscribed nodes per hash bucket, so that Wanted can usually skip the lock.
+	// interest counts subscribed nodes per hash bucket, so that HasSubscribers can usually skip the lock.
 	interest [interests]atomic.Int32
 	// subscribed is the sum of interest.
 	subscribed atomic.Int32

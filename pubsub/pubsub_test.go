@@ -64,7 +64,7 @@ func (c *chat) settle() {
 	ctx, cancel := context.WithTimeout(c.t.Context(), time.Minute)
 	defer cancel()
 	for i, ps := range c.ps {
-		if err := ps.Settle(ctx); err != nil {
+		if err := ps.AwaitSubscriptions(ctx); err != nil {
 			c.t.Fatalf("node %d: %v", i, err)
 		}
 	}
@@ -237,7 +237,7 @@ func TestAnnounceAfterPartition(t *testing.T) {
 
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
-		if err := c.ps[0].Settle(ctx); !errors.Is(err, context.DeadlineExceeded) {
+		if err := c.ps[0].AwaitSubscriptions(ctx); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("got %v while cut off, want that a member has not acknowledged", err)
 		}
 
@@ -446,7 +446,7 @@ func TestShutdown(t *testing.T) {
 		if _, err := room.Subscribe(ps, pubsub.Options{}); !errors.Is(err, pubsub.ErrStopped) {
 			t.Errorf("got %v, want ErrStopped", err)
 		}
-		if err := ps.Settle(t.Context()); !errors.Is(err, pubsub.ErrStopped) {
+		if err := ps.AwaitSubscriptions(t.Context()); !errors.Is(err, pubsub.ErrStopped) {
 			t.Errorf("got %v, want ErrStopped", err)
 		}
 		s.Close()

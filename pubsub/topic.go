@@ -189,7 +189,7 @@ type Options struct {
 //
 // Peers normally learn about the subscription a few milliseconds after Subscribe returns.
 // The subscription misses any messages that they publish before then; call
-// [PubSub.Settle] to wait until every peer is up to date.
+// [PubSub.AwaitSubscriptions] to wait until every peer is up to date.
 func (t Topic[T]) Subscribe(ps *PubSub, o Options) (*Subscription[T], error) {
 	if err := t.check(); err != nil {
 		return nil, err

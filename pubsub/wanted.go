@@ -3,10 +3,12 @@ package pubsub
 // interests is the number of hash buckets in PubSub.interest. It must be a power of two.
 const interests = 4096
 
-// Wanted reports whether a topic has any known subscribers, local or remote. It is
+// HasSubscribers reports whether a topic has any known subscribers, local or remote. It is
 // very cheap, so publishers can call it to avoid building a message that would not
 // be delivered. The arguments are concatenated to form the topic name.
-func (ps *PubSub) Wanted(topic ...string) bool {
+//
+// Internal to Holdfast: it can change in any release.
+func (ps *PubSub) HasSubscribers(topic ...string) bool {
 	if ps.subscribed.Load() == 0 {
 		return false
 	}

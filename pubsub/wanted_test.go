@@ -15,10 +15,10 @@ func TestWanted(t *testing.T) {
 			t.Helper()
 			elapse(time.Second)
 			for i, ps := range c.ps {
-				if got := ps.Wanted("room", "/", "1"); got != want[i] {
+				if got := ps.HasSubscribers("room", "/", "1"); got != want[i] {
 					t.Errorf("%s: got %t at node %d, want %t", when, got, i, want[i])
 				}
-				if ps.Wanted("room/2") {
+				if ps.HasSubscribers("room/2") {
 					t.Errorf("%s: node %d wants another topic", when, i)
 				}
 			}
@@ -36,7 +36,7 @@ func TestWanted(t *testing.T) {
 		want("the last node subscribes", true, true, true)
 		c.Kill(c.Nodes[2])
 		elapse(time.Second)
-		if c.ps[0].Wanted("room/1") || c.ps[1].Wanted("room/1") {
+		if c.ps[0].HasSubscribers("room/1") || c.ps[1].HasSubscribers("room/1") {
 			t.Error("got a topic that is wanted by a dead node alone")
 		}
 	})

@@ -15,6 +15,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/wait"
+	"github.com/holdfast-go/holdfast/internal/wiring/services"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/archive"
@@ -135,7 +136,7 @@ type simulation struct {
 	// generation, release and node describe the running node. stop stops it.
 	generation    uint64
 	release, node int
-	bell          *persistence.Bell
+	shared        *services.Services
 	stop          func(crash bool)
 	events        int
 
@@ -235,8 +236,8 @@ func (s *simulation) start() {
 		reaction.Formerly, job.Formerly = "outbox-0", "job-0"
 	}
 
-	s.bell = persistence.NewBell()
-	options := persistence.BindOptions{Cluster: "shop", Bell: s.bell, Steady: true}
+	s.shared = services.NewWithBell()
+	options := persistence.BindOptions{Cluster: "shop", Services: s.shared, Steady: true}
 	bound, err := reaction.Bind(store, options)
 	s.check(err)
 	p := daemon.Process{Count: 1, Generation: s.generation, Epoch: uint64(node), Node: fmt.Sprint(node), Valid: func() bool { return !store.crashed.Load() }}
@@ -322,7 +323,7 @@ func (s *simulation) append(entity string, erase bool) {
 		s.seqs[entity], s.required[entity] = a.Expected+1, append(slices.Clip(s.required[entity]), id)
 	})
 	s.check(s.store.Append(s.t.Context(), []journal.Append{a})[0].Err)
-	s.bell.Ring(st.Slice())
+	s.shared.Bell.Ring(st.Slice())
 }
 
 // copy copies the journal once or twice, and sometimes writes events in between.

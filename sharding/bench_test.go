@@ -28,6 +28,8 @@ type fixed struct {
 func (f *fixed) Self() member.Node                              { return f.self }
 func (f *fixed) SessionValid() bool                             { return true }
 func (f *fixed) Observe(o sharding.TableObserver)               { o.TableReset(f.view) }
+func (*fixed) AwaitPledge()                                     {}
+func (*fixed) Overlap() time.Duration                           { return 0 }
 func (f *fixed) Released(context.Context, []placement.Op) error { return nil }
 
 // benchNodes starts nodes on loopback; the last one owns every shard.

@@ -129,7 +129,7 @@ func TestThroughRejectsOtherRouters(t *testing.T) {
 		counters, add := counterType(1)
 		w := newWorld(t, 1, nil, counters)
 		node := w.Nodes[0]
-		ctx := sharding.Through(within(t, time.Minute), node, "use the other one")
+		ctx := sharding.RequireRouter(within(t, time.Minute), node, "use the other one")
 		if sharding.RouterOf(ctx) != sharding.Router(node) {
 			t.Error("RouterOf does not return the router")
 		}
@@ -142,7 +142,7 @@ func TestThroughRejectsOtherRouters(t *testing.T) {
 			}
 		}
 
-		if got, err := add.Ask(sharding.Through(ctx, node, ""), node, "a", 1); err != nil || got != 1 {
+		if got, err := add.Ask(sharding.RequireRouter(ctx, node, ""), node, "a", 1); err != nil || got != 1 {
 			t.Errorf("with the ctx free again: got %d, %v, want 1", got, err)
 		}
 	})

@@ -4,7 +4,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/holdfast-go/holdfast/sharding/passivation"
+	"github.com/holdfast-go/holdfast/sharding/internal/eviction"
 )
 
 // isEvictable reports whether memory pressure may evict the type's entities. It may not if they would lose
@@ -30,16 +30,16 @@ func (p *passivator) isShedding() bool {
 }
 
 // nextCandidate returns the next entity to passivate.
-func (p *passivator) nextCandidate() (*entity, passivation.Verdict) {
+func (p *passivator) nextCandidate() (*entity, eviction.Verdict) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	e, why := p.policy.Next(p.now())
 	p.toShed = min(p.toShed, p.policy.Len())
-	if why != passivation.Rest || p.toShed == 0 {
+	if why != eviction.Rest || p.toShed == 0 {
 		return e, why
 	}
 	e, why = p.policy.Shed(p.now())
-	if why == passivation.Pressure {
+	if why == eviction.Pressure {
 		p.toShed--
 	}
 	return e, why

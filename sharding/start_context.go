@@ -19,6 +19,8 @@ type starter struct {
 // return [ErrStarting] before the caller times out.
 //
 // ok is false if no caller is waiting, or if ctx is any other context.
+//
+// Internal to Holdfast: it can change in any release.
 func CallerDeadline(ctx context.Context) (deadline time.Time, ok bool) {
 	if s, _ := ctx.Value(callerKey{}).(*starter); s != nil {
 		deadline = s.deadline
@@ -26,10 +28,12 @@ func CallerDeadline(ctx context.Context) (deadline time.Time, ok bool) {
 	return deadline, !deadline.IsZero()
 }
 
-// StartedBy returns the method of the call that caused the entity to start. That call is
+// StartMethod returns the method of the call that caused the entity to start. That call is
 // usually the first one passed to Handle. ctx must be the context passed to
-// [Behavior].Start; for any other context, StartedBy returns nil.
-func StartedBy(ctx context.Context) *MethodDef {
+// [Behavior].Start; for any other context, StartMethod returns nil.
+//
+// Internal to Holdfast: it can change in any release.
+func StartMethod(ctx context.Context) *MethodDef {
 	if s, _ := ctx.Value(callerKey{}).(*starter); s != nil {
 		return s.def
 	}

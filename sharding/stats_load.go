@@ -20,7 +20,7 @@ type ShardLoad struct {
 }
 
 // Loads returns the load of each shard that this node hosts. It briefly takes each shard's lock.
-func (r *Regions) Loads() map[placement.Key]ShardLoad {
+func (r *Regions) Loads() map[ShardKey]ShardLoad {
 	out := make(map[placement.Key]ShardLoad, r.Running())
 	maps.Insert(out, r.SortedLoads())
 	return out
@@ -28,7 +28,7 @@ func (r *Regions) Loads() map[placement.Key]ShardLoad {
 
 // SortedLoads is like [Regions.Loads], but yields the shards in the order of [placement.CompareKeys].
 //
-// Deprecated: Internal to Holdfast. Use [Regions.Loads].
+// Internal to Holdfast: it can change in any release.
 func (r *Regions) SortedLoads() iter.Seq2[placement.Key, ShardLoad] {
 	return func(yield func(placement.Key, ShardLoad) bool) {
 		var sources []loadSource

@@ -126,7 +126,7 @@ func TestUnreadableEntityAwaitsOtherVersion(t *testing.T) {
 		var starts atomic.Int32
 		old.starting = func() error { // as when it has events of a newer program
 			starts.Add(1)
-			return sharding.Errorf(sharding.Unreadable, "cannot be loaded: %w", sharding.Elsewhere(errors.New("event 3 is newer")))
+			return sharding.Errorf(sharding.Unreadable, "cannot be loaded: %w", sharding.RetryOnOtherVersion(errors.New("event 3 is newer")))
 		}
 		w, owner, caller, put, _ := twoReleases(t, old, nil)
 		_, err := put.Ask(within(t, time.Second), caller, "a", note{})

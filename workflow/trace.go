@@ -3,7 +3,7 @@ package workflow
 import (
 	"context"
 
-	"github.com/holdfast-go/holdfast/sharding"
+	"github.com/holdfast-go/holdfast/internal/call/calltrace"
 )
 
 // traceOf returns the trace in which a workflow is started, "" for none.
@@ -11,7 +11,7 @@ func (r *runner) traceOf(ctx context.Context) string {
 	if r.hosted.tracer == nil {
 		return ""
 	}
-	call := r.hosted.tracer.Call(ctx, sharding.TracedCall{Type: r.hosted.name, ID: r.activation.ID, Method: "run", Shard: r.activation.Shard})
+	call := r.hosted.tracer.Call(ctx, calltrace.Call{Type: r.hosted.name, ID: r.activation.ID, Method: "run", Shard: r.activation.Shard})
 	if call == nil {
 		return ""
 	}
@@ -26,8 +26,8 @@ func (x *execution) startSpan(ctx context.Context, name string) (inner context.C
 	if parent == "" || x.hosted.tracer == nil {
 		return ctx, func(error) {}
 	}
-	return x.hosted.tracer.Execute(ctx, sharding.TraceContext{Parent: parent}, sharding.TracedExecution{
-		TracedCall: sharding.TracedCall{Type: x.hosted.name, ID: x.activation.ID, Method: name, Shard: x.activation.Shard},
+	return x.hosted.tracer.Execute(ctx, calltrace.Context{Parent: parent}, calltrace.Execution{
+		Call:       calltrace.Call{Type: x.hosted.name, ID: x.activation.ID, Method: name, Shard: x.activation.Shard},
 		Generation: x.activation.Generation, Epoch: x.activation.Epoch, Loaded: true,
 	})
 }

@@ -28,16 +28,9 @@ type vpcFlags struct {
 	CPU      float64 `group:"Target vpc" help:"CPU limit per task. Default: unlimited."`
 }
 
-// nodeArgs returns the flags that are passed on to the nodes. It omits defaults, which programs of
-// earlier releases would reject.
-func (f vpcFlags) nodeArgs() (args []string) {
-	if f.Refusals == "distrust" {
-		args = append(args, "--refusals=distrust")
-	}
-	if f.GRPC {
-		args = append(args, "--grpc")
-	}
-	return args
+// nodeArgs returns the flags that are passed on to the nodes.
+func (f vpcFlags) nodeArgs() []string {
+	return []string{"--refusals=" + f.Refusals, fmt.Sprintf("--grpc=%t", f.GRPC)}
 }
 
 // listIneffectiveKinds returns the partitions that would affect no link, because there are too few tasks.

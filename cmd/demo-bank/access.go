@@ -23,11 +23,13 @@ func watchLines(file string, check func(line string) error, log *slog.Logger) (*
 	return reload.Watch(log, func(files [][]byte) ([]string, error) {
 		var out []string
 		for n, line := range textfile.Lines(files[0]) {
-			items, err := textfile.Items(line, check)
-			if err != nil {
+			if err := check(line); err != nil {
 				return nil, fmt.Errorf("%s, line %d: %w", file, n, err)
 			}
-			out = append(out, items...)
+			if strings.Contains(line, ",") {
+				log.Warn("a line has a comma, and counts as one name", slog.String("file", file), slog.Int("line", n))
+			}
+			out = append(out, line)
 		}
 		return out, nil
 	}, file)

@@ -153,7 +153,7 @@ func TestExitCodeForMismatchedSettings(t *testing.T) {
 	args := []string{
 		"serve", "--advertise=127.0.0.1", "--api-addr=" + addrs[0], "--management-addr=" + addrs[1], "--cluster-addr=" + addrs[2], "--data=" + d.data,
 		fmt.Sprintf("--contact-points=127.0.0.1:%d", d.Base+102), "--no-new-cluster-enabled", "--drain-idle=1s",
-		"--profile=fast", "--split-brain=keep-oldest", "--allow-lossy",
+		"--profile=fast", "--split-brain=keep-oldest",
 	}
 	var out bytes.Buffer
 	code := run(args, &out, &out)
@@ -162,7 +162,7 @@ func TestExitCodeForMismatchedSettings(t *testing.T) {
 	}
 
 	for _, want := range []string{
-		"sbr.allow-lossy is true here and false in the cluster", "sbr.down-if-alone is true here and not set in the cluster",
+		"sbr.down-if-alone is true here and not set in the cluster",
 		"sbr.strategy is keep-oldest here and keep-majority in the cluster", "session ttl is 1.5s here and 3s in the cluster",
 	} {
 		if !strings.Contains(out.String(), want) {

@@ -96,9 +96,9 @@ func TestExitCodes(t *testing.T) {
 	}
 }
 
-func TestMultipleTenantsOnOneLine(t *testing.T) {
+func TestTenantsFileHasOneNamePerLine(t *testing.T) {
 	file := t.TempDir() + "/tenants"
-	if err := os.WriteFile(file, []byte("tenant-a,tenant-b\r\ntenant-c, tenant-d\r\n"), 0o600); err != nil {
+	if err := os.WriteFile(file, []byte("tenant-a,tenant-b\r\ntenant-c\r\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	served, err := (&serveFlags{TenantsFile: app.Path(file)}).newTenantCheck(slog.New(slog.DiscardHandler))
@@ -106,7 +106,7 @@ func TestMultipleTenantsOnOneLine(t *testing.T) {
 		t.Fatal(err)
 	}
 	// A tenant with a comma in its name may have accounts.
-	for name, want := range map[string]bool{"tenant-a": true, "tenant-b": true, "tenant-c": true, "tenant-d": true, "tenant-a,tenant-b": true, "": false, "tenant": false} {
+	for name, want := range map[string]bool{"tenant-a": false, "tenant-c": true, "tenant-a,tenant-b": true, "": false, "tenant": false} {
 		if got := served(t.Context(), name); got != want {
 			t.Errorf("%q: got %v, want %v", name, got, want)
 		}

@@ -2,9 +2,6 @@ package main
 
 import "github.com/holdfast-go/holdfast/internal/input/textfile"
 
-// maxPEM is the maximum size of a file of certificates in bytes.
-const maxPEM = 1 << 20
-
 // readText reads the text file passed to a flag, up to limit bytes. If e is not nil, - means
 // standard input.
 func readText(e *environment, flag, name string, limit int64) (text []byte, err error) {

@@ -32,26 +32,3 @@ func TestUpdateOfScaledService(t *testing.T) {
 		}
 	}
 }
-
-// A service that was deployed without a parameter does not get its default.
-func TestUpdateKeepsBehavior(t *testing.T) {
-	dir := t.TempDir()
-	if err := os.WriteFile(filepath.Join(dir, "aws"), []byte(restoredAccount), 0o700); err != nil {
-		t.Fatal(err)
-	}
-
-	for _, c := range []struct{ before, args, want string }{
-		{"", "Image=bank:2", "deployed Image=bank:2 Table"},
-		{"Size tiny", "Image=bank:2", "TinyGoMaxProcs=1 helps.*deployed Image=bank:2 Table=bank TinyGoGc= TinyGoMaxProcs=\n"},
-		{"Size tiny", "TableKey=arn:key", "deployed SecondTableKey=arn:key TinyGoGc= TinyGoMaxProcs=\n"},
-		{"Size tiny", "TinyGoMaxProcs=1", "deployed Table=bank TinyGoGc= TinyGoMaxProcs=1\n"},
-		{"Size tiny TinyGoMaxProcs 1 TinyGoGc 200", "Image=bank:2", "deployed Image=bank:2 Table=bank\n"},
-		{"Size small", "Size=tiny", "deployed Size=tiny Table=bank\n"},
-	} {
-		cmd := exec.CommandContext(t.Context(), "./up", "bank", c.args)
-		cmd.Env = append(os.Environ(), "PATH="+dir+":"+os.Getenv("PATH"), "STATE=Table bank DesiredCount 3", "BEFORE="+c.before)
-		if out, err := cmd.CombinedOutput(); !regexp.MustCompile("(?s)" + c.want).Match(out) {
-			t.Errorf("%s after %q: got %v, want %q:\n%s", c.args, c.before, err, c.want, out)
-		}
-	}
-}

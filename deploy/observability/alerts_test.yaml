@@ -1,6 +1,6 @@
 # promtool test rules alerts_test.yaml
 #
-# Each alert fires when it should, and is silent before, after or beside that. `go test -tags observability ./observe` also
+# Each alert fires when it should, and is silent before, after or beside that. `go test -tags observability ./internal/telemetry` also
 # runs whole clusters that start, are updated, stop and crash.
 rule_files: [alerts.yaml]
 evaluation_interval: 15s

@@ -29,34 +29,34 @@ func TestEveryPackageKeepsItsLayer(t *testing.T) {
 // TestRulesDetectViolations runs every rule against a small tree that breaks it.
 func TestRulesDetectViolations(t *testing.T) {
 	r := rules{
-		allowed: map[string][]string{
-			".":          {"*"},
-			"core":       {"values"},
-			"values":     {},
-			"shell":      {"core", "values", "wire/**"},
-			"wire/**":    {},
-			"proof/**":   {"*"},
-			"not/yet":    {},
-			"wire/inner": {"values"},
+		layers: []layer{
+			{"values", []string{"values", "wire/inner"}},
+			{"deciders", []string{"core"}},
+			{"shells", []string{"shell", "wire/**"}},
+			{"root", []string{"."}},
+			{"tests", []string{"proof/**"}},
 		},
-		landing:   []string{"not/yet", "proof/**", "wire/inner", "."},
-		pure:      []string{"values", "core"},
-		pureFiles: []string{"shell/decide*.go"},
-		pureMay:   []string{"fmt", "time"},
-		homes:     map[string][]string{"example.org/raft": {"shell"}},
+		anyLibrary: []string{"proof/**"},
+		pure:       []string{"values", "core"},
+		pureFiles:  []string{"shell/decide*.go"},
+		pureMay:    []string{"fmt", "time"},
+		homes:      map[string][]string{"example.org/raft": {"shell"}},
 	}
 	sound := map[string]string{
 		"core/core.go":     `package core; import ("fmt"; "` + module + `/values")`,
 		"values/values.go": `package values; import "time"; type T = time.Duration`,
 		"shell/shell.go":   `package shell; import ("net"; "example.org/raft/v2"; "` + module + `/core"; "` + module + `/wire/v1"); var now = time.Now()`,
 		"wire/v1/pb.go":    `package wire`,
+		"wire/inner/in.go": `package inner`,
+		"proof/proof.go":   `package proof`,
+		"doc.go":           `package holdfast`,
 	}
 	tests := []struct {
 		name, file, source, want string
 	}{
 		{"a sound tree has no problem", "", "", ""},
 		{"upward import", "values/up.go", `package values; import "` + module + `/core"`, "values/up.go: values may not import core"},
-		{"package without a row", "stray/stray.go", `package stray`, "package stray has no layer"},
+		{"package without a layer", "stray/stray.go", `package stray`, "package stray has no layer"},
 		{"root imported from below", "core/up.go", `package core; import "` + module + `"`, "core/up.go: core may not import ."},
 		{"pure package does I/O", "core/io.go", `package core; import "os"`, "core/io.go: pure code may not import os"},
 		{"pure package reads the clock", "core/clock.go", `package core; import "time"; var now = time.Now()`, "core/clock.go:1: pure code may not use time.Now"},
@@ -69,7 +69,7 @@ func TestRulesDetectViolations(t *testing.T) {
 		{"proof may import a library", "proof/bench/raft.go", `package bench; import ("example.org/raft"; "` + module + `/core")`, ""},
 		{"root may import all of the module", "root.go", `package holdfast; import "` + module + `/shell"`, ""},
 		{"root may not import a library with a home", "root.go", `package holdfast; import "example.org/raft"`, "root.go: example.org/raft has its home in shell"},
-		{"exact row wins over a tree's row", "wire/inner/x.go", `package inner; import "` + module + `/core"`, "wire/inner/x.go: wire/inner may not import core"},
+		{"the longest pattern applies", "wire/inner/x.go", `package inner; import "` + module + `/core"`, "wire/inner/x.go: wire/inner may not import core"},
 		{"tests are free", "core/core_test.go", `package core; import ("os"; "` + module + `/shell")`, ""},
 		{"testdata is not code", "core/testdata/x.go", `package x; import "os"`, ""},
 		{"hidden folders are not code", ".bin/x.go", `package x`, ""},
@@ -94,12 +94,12 @@ func TestRulesDetectViolations(t *testing.T) {
 		})
 	}
 
-	t.Run("row without a package", func(t *testing.T) {
-		problems, err := check(fstest.MapFS{}, rules{allowed: map[string][]string{"gone": {}, "tree/**": {}}})
+	t.Run("pattern without a package", func(t *testing.T) {
+		problems, err := check(fstest.MapFS{}, rules{layers: []layer{{"values", []string{"gone", "tree/**"}}}})
 		if err != nil {
 			t.Fatal(err)
 		}
-		want := []string{`the row "gone" has no package: remove it`, `the row "tree/**" has no package: remove it`}
+		want := []string{`the pattern "gone" has no package: remove it`, `the pattern "tree/**" has no package: remove it`}
 		if !slices.Equal(problems, want) {
 			t.Errorf("got %q, want %q", problems, want)
 		}
@@ -120,52 +120,48 @@ func check(tree fs.FS, r rules) ([]string, error) {
 				return fs.SkipDir
 			}
 			return nil
-		case !strings.HasSuffix(name, ".go"), strings.HasSuffix(name, "_test.go"):
-			if strings.HasSuffix(name, "_test.go") {
-				// A package of tests only still needs its row.
-				if row, ok := r.row(path.Dir(name)); ok {
-					used[row] = true
-				}
-			}
+		case !strings.HasSuffix(name, ".go"):
 			return nil
 		}
 
-		row, ok := r.row(path.Dir(name))
-		if !ok {
-			report("package %s has no layer: add a row to the table in internal/archtest", path.Dir(name))
+		level, pattern := r.layerOf(path.Dir(name))
+		used[pattern] = true
+		if strings.HasSuffix(name, "_test.go") {
+			return nil
+		}
+		if level < 0 {
+			report("package %s has no layer: add it to the table in internal/archtest", path.Dir(name))
 			return nil
 		}
 
-		used[row] = true
 		src, err := fs.ReadFile(tree, name)
 		if err != nil {
 			return err
 		}
-		return r.checkFile(name, row, src, report)
+		return r.checkFile(name, level, src, report)
 	})
 	if err != nil {
 		return nil, err
 	}
 
-	var stale []string
-	for row := range r.allowed {
-		if !used[row] && !slices.Contains(r.landing, row) {
-			stale = append(stale, fmt.Sprintf("the row %q has no package: remove it", row))
+	for _, l := range r.layers {
+		for _, pattern := range l.patterns {
+			if !used[pattern] {
+				report("the pattern %q has no package: remove it", pattern)
+			}
 		}
 	}
-	slices.Sort(stale)
-	return append(problems, stale...), nil
+	return problems, nil
 }
 
-func (r rules) checkFile(name, row string, src []byte, report func(string, ...any)) error {
+func (r rules) checkFile(name string, level int, src []byte, report func(string, ...any)) error {
 	fset := token.NewFileSet()
 	f, err := parser.ParseFile(fset, name, src, parser.SkipObjectResolution)
 	if err != nil {
 		return err
 	}
 
-	pkg, may, pure := path.Dir(name), r.allowed[row], r.isPure(name)
-	everything := strings.HasSuffix(row, "/**") && slices.Contains(may, "*")
+	pkg, pure := path.Dir(name), r.isPure(name)
 	timeName := ""
 	for _, spec := range f.Imports {
 		imp, err := strconv.Unquote(spec.Path.Value)
@@ -182,9 +178,9 @@ func (r rules) checkFile(name, row string, src []byte, report func(string, ...an
 		rest, inside := strings.CutPrefix(imp+"/", module+"/")
 		if inside {
 			dep := path.Clean(rest)
-			if !matches(may, dep) {
-				report("%s: %s may not import %s", name, pkg, dep)
-			} else if pure && !slices.Contains(r.pure, dep) {
+			if above, _ := r.layerOf(dep); above > level {
+				report("%s: %s may not import %s, whose layer %s is above %s", name, pkg, dep, r.layers[above].name, r.layers[level].name)
+			} else if pure && !matches(r.pure, dep) {
 				report("%s: pure code may not import %s", name, dep)
 			}
 			continue
@@ -194,7 +190,7 @@ func (r rules) checkFile(name, row string, src []byte, report func(string, ...an
 			report("%s: pure code may not import %s", name, imp)
 		}
 		for lib, homes := range r.homes {
-			if (imp == lib || strings.HasPrefix(imp, lib+"/")) && !everything && !matches(homes, pkg) {
+			if (imp == lib || strings.HasPrefix(imp, lib+"/")) && !matches(r.anyLibrary, pkg) && !matches(homes, pkg) {
 				report("%s: %s has its home in %s", name, lib, strings.Join(homes, ", "))
 			}
 		}
@@ -216,21 +212,21 @@ func (r rules) checkFile(name, row string, src []byte, report func(string, ...an
 	return nil
 }
 
-// row returns the row that governs pkg: its own, or the nearest tree's.
-func (r rules) row(pkg string) (string, bool) {
-	if _, ok := r.allowed[pkg]; ok {
-		return pkg, true
-	}
-	for dir := pkg; dir != "."; dir = path.Dir(dir) {
-		if _, ok := r.allowed[dir+"/**"]; ok {
-			return dir + "/**", true
+// layerOf returns the index of a package's layer and the pattern that selects it, or -1.
+func (r rules) layerOf(pkg string) (level int, pattern string) {
+	level = -1
+	for i, l := range r.layers {
+		for _, p := range l.patterns {
+			if matches([]string{p}, pkg) && len(strings.TrimSuffix(p, "/**")) > len(strings.TrimSuffix(pattern, "/**")) {
+				level, pattern = i, p
+			}
 		}
 	}
-	return "", false
+	return level, pattern
 }
 
 func (r rules) isPure(name string) bool {
-	if slices.Contains(r.pure, path.Dir(name)) {
+	if matches(r.pure, path.Dir(name)) {
 		return true
 	}
 	return slices.ContainsFunc(r.pureFiles, func(glob string) bool {
@@ -242,6 +238,6 @@ func (r rules) isPure(name string) bool {
 func matches(patterns []string, pkg string) bool {
 	return slices.ContainsFunc(patterns, func(p string) bool {
 		tree, isTree := strings.CutSuffix(p, "/**")
-		return p == "*" || p == pkg || (isTree && (pkg == tree || strings.HasPrefix(pkg, tree+"/")))
+		return p == pkg || (isTree && (pkg == tree || strings.HasPrefix(pkg, tree+"/")))
 	})
 }

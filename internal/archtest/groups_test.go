@@ -42,7 +42,6 @@ func TestInternalGroups(t *testing.T) {
 	}
 }
 
-// The boundaries apply to actual imports, so they also hold for rows that allow everything.
 func TestGroupBoundaries(t *testing.T) {
 	tree := os.DirFS("../..")
 	imports := map[string][]string{}
@@ -62,12 +61,14 @@ func TestCrossedBoundaryIsFound(t *testing.T) {
 	got := crossings(map[string][]string{
 		".":                           {node, encoding},
 		"api":                         {node, encoding},
+		"examples/counter":            {encoding},
 		"holdfasttest":                {node},
 		"internal/encoding/roundtrip": {encoding, "fmt", module + "/internal/wire"},
 		"internal/node/management":    {node},
 	})
 	want := []string{
 		"api imports internal/node/wakeup: only the root package and test support may import internal/node",
+		"examples/counter imports internal/encoding/codec: an example must use only public packages",
 		"internal/encoding/roundtrip imports internal/wire: internal/encoding must not import the rest of the module",
 	}
 	if !slices.Equal(got, want) {
@@ -86,6 +87,8 @@ func crossings(imports map[string][]string) (problems []string) {
 			case !inside && imp != module:
 			case matches(encoding, pkg) && !matches(encoding, dep):
 				problems = append(problems, fmt.Sprintf("%s imports %s: internal/encoding must not import the rest of the module", pkg, dep))
+			case strings.HasPrefix(pkg, "examples/") && strings.HasPrefix(dep, "internal/"):
+				problems = append(problems, fmt.Sprintf("%s imports %s: an example must use only public packages", pkg, dep))
 			case matches(node, dep) && !matches(assemblers, pkg):
 				problems = append(problems, fmt.Sprintf("%s imports %s: only the root package and test support may import internal/node", pkg, dep))
 			}

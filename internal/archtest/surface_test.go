@@ -1,11 +1,13 @@
 package archtest
 
 import (
+	"flag"
 	"fmt"
 	"go/ast"
 	"go/parser"
 	"go/token"
 	"io/fs"
+	"maps"
 	"os"
 	"path"
 	"regexp"
@@ -15,17 +17,22 @@ import (
 	"testing/fstest"
 )
 
-const (
-	releasedAPI = "internal/compat/testdata/release*/api.txt"
-	newNames    = "internal/archtest/testdata/names.txt"
-)
+const namesFile = "internal/archtest/testdata/names.txt"
 
-// An exported name must stay forever, so each one is either part of a release or listed for review.
+var update = flag.Bool("update", false, "rewrite "+namesFile)
+
+// Programs come to depend on exported names, so a new one must show up in the review of a change.
 // Package comments are for users, so they leave out details that only contributors need.
 func TestPublicSurface(t *testing.T) {
-	problems, err := checkSurface(os.DirFS("../.."))
+	names, problems, err := checkSurface(os.DirFS("../.."))
 	if err != nil {
 		t.Fatalf("reading the module: %v", err)
+	}
+	if *update {
+		if err := os.WriteFile("../../"+namesFile, []byte(strings.Join(names, "\n")+"\n"), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		return
 	}
 	for _, p := range problems {
 		t.Error(p)
@@ -34,10 +41,8 @@ func TestPublicSurface(t *testing.T) {
 
 func TestSurfaceViolationsAreFound(t *testing.T) {
 	file := func(text string) *fstest.MapFile { return &fstest.MapFile{Data: []byte(text)} }
-	got, err := checkSurface(fstest.MapFS{
-		"internal/compat/testdata/release1/api.txt": file("func holdfast.Start[any]()\ntype a.Old is int\n"),
-
-		newNames:          file("# comment\na.Listed\na.Gone\n"),
+	_, got, err := checkSurface(fstest.MapFS{
+		namesFile:         file("a.Gone\na.Listed\na.Old\nholdfast.Start\n"),
 		"root.go":         file("//\tfunc TestYours(t *testing.T)\n//\n// https://example.com/docs/invariants.md\npackage holdfast\n// TestIt, mutex\nfunc Start() {}"),
 		"a/a.go":          file("package a\ntype Old int\ntype T int\nfunc (Old) M() {}\nfunc F() {}\nvar Listed, V, v int"),
 		"a/a_test.go":     file("package a\nfunc Helper() {}"),
@@ -50,10 +55,10 @@ func TestSurfaceViolationsAreFound(t *testing.T) {
 	}
 
 	want := []string{
-		"a.F is a new exported name: unexport it, or add it to " + newNames,
-		"a.Gone does not exist: remove it from " + newNames,
-		"a.T is a new exported name: unexport it, or add it to " + newNames,
-		"a.V is a new exported name: unexport it, or add it to " + newNames,
+		"a.F is a new exported name: unexport it, or add it to " + namesFile,
+		"a.Gone does not exist: remove it from " + namesFile,
+		"a.T is a new exported name: unexport it, or add it to " + namesFile,
+		"a.V is a new exported name: unexport it, or add it to " + namesFile,
 		`a/doc.go: the package comment mentions "TestIt": move that below the package clause`,
 		`a/doc.go: the package comment mentions "docs/invariants.md": use a link`,
 		`a/doc.go: the package comment mentions "mutex": move that below the package clause`,
@@ -63,11 +68,10 @@ func TestSurfaceViolationsAreFound(t *testing.T) {
 	}
 }
 
-// checkSurface checks the top-level names and the package comments of all importable packages.
-func checkSurface(tree fs.FS) ([]string, error) {
-	var problems []string
+// checkSurface returns the top-level names of all importable packages, and checks them and the package comments.
+func checkSurface(tree fs.FS) (names, problems []string, err error) {
 	declared := map[string]bool{}
-	err := fs.WalkDir(tree, ".", func(name string, d fs.DirEntry, err error) error {
+	err = fs.WalkDir(tree, ".", func(name string, d fs.DirEntry, err error) error {
 		base := path.Base(name)
 		switch {
 		case err != nil:
@@ -98,31 +102,26 @@ func checkSurface(tree fs.FS) ([]string, error) {
 		return nil
 	})
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 
-	released, err := readNames(tree, releasedAPI, `^(?:const|func|type|var) ([\w/]+\.\w+)`)
+	text, err := fs.ReadFile(tree, namesFile)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	listed, err := readNames(tree, newNames, `^([^#\s]+)`)
-	if err != nil {
-		return nil, err
-	}
-
-	for name := range declared {
-		if !released[name] && !listed[name] {
-			problems = append(problems, name+" is a new exported name: unexport it, or add it to "+newNames)
+	names, listed := slices.Sorted(maps.Keys(declared)), strings.Fields(string(text))
+	for _, name := range names {
+		if !slices.Contains(listed, name) {
+			problems = append(problems, name+" is a new exported name: unexport it, or add it to "+namesFile)
 		}
 	}
-
-	for name := range listed {
+	for _, name := range listed {
 		if !declared[name] {
-			problems = append(problems, name+" does not exist: remove it from "+newNames)
+			problems = append(problems, name+" does not exist: remove it from "+namesFile)
 		}
 	}
 	slices.Sort(problems)
-	return problems, nil
+	return names, problems, nil
 }
 
 // exportedNames returns the exported functions, types, constants and variables of f.
@@ -144,27 +143,6 @@ func exportedNames(f *ast.File) []*ast.Ident {
 		return false
 	})
 	return slices.DeleteFunc(names, func(id *ast.Ident) bool { return !id.IsExported() })
-}
-
-// readNames returns the first group of every match of pattern in the files that match glob.
-func readNames(tree fs.FS, glob, pattern string) (map[string]bool, error) {
-	files, err := fs.Glob(tree, glob)
-	if err != nil {
-		return nil, err
-	}
-	names, re := map[string]bool{}, regexp.MustCompile(pattern)
-	for _, file := range files {
-		text, err := fs.ReadFile(tree, file)
-		if err != nil {
-			return nil, err
-		}
-		for line := range strings.Lines(string(text)) {
-			if m := re.FindStringSubmatch(line); m != nil {
-				names[m[1]] = true
-			}
-		}
-	}
-	return names, nil
 }
 
 var (

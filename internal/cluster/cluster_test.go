@@ -197,7 +197,7 @@ func TestNewGenerationWaitsForOldSessions(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		start := time.Now()
 		again.mustForm()
-		if took, want := time.Since(start), again.cfg.Timing.sessionTiming().ExpireAfter(); took < want {
+		if took, want := time.Since(start), sessionTiming(again.cfg.Timing).ExpireAfter(); took < want {
 			t.Errorf("got a session after %v, want at least %v", took, want)
 		}
 		if got := r.arbiter.nth(again.View().Generation); got != 2 {

@@ -132,7 +132,7 @@ type formationJoiner struct {
 // Form implements bootstrap.Joiner.
 func (j formationJoiner) Form(ctx context.Context) error { return j.recordFormed(j.node.Form(ctx)) }
 
-// FormFirst implements bootstrap.FirstFormer.
+// FormFirst implements bootstrap.firstFormer.
 func (j formationJoiner) FormFirst(ctx context.Context) error {
 	return j.recordFormed(j.node.FormFirst(ctx))
 }

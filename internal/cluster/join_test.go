@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-go/holdfast/cluster"
 	"github.com/holdfast-go/holdfast/cluster/member"
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/sbr"
@@ -39,11 +40,10 @@ func TestJoinRefusalNamesDifferingSetting(t *testing.T) {
 			{"setting of the caller", func(c *Config) { c.Settings = map[string]string{"protocol": "2"} }, "protocol is 2 here and 1 in the cluster"},
 			{"strategy", with(sbr.DownAll{}), "sbr.strategy is down-all here and keep-majority in the cluster"},
 			{"role", with(sbr.KeepMajority{Role: "core"}), "sbr.role is core here and not set in the cluster"},
-			{"loss", func(c *Config) { c.AllowLossy = true }, "sbr.allow-lossy is true here and false in the cluster"},
 			{"stable-after", func(c *Config) { c.Timing.StableAfter = 6 * time.Second }, "sbr.stable-after is 6s here and 5s in the cluster"},
 			{"session", func(c *Config) { c.Timing.SessionTTL = 4 * time.Second }, "session ttl is 4s here and 3s in the cluster"},
 			{"renewal", func(c *Config) { c.Timing.Renew = 400 * time.Millisecond }, "session renew is 400ms here and 500ms in the cluster"},
-			{"several at once", func(c *Config) { c.Timing = FastTiming() }, "sbr.stable-after is 3s here and 5s in the cluster; session renew is 200ms here and 500ms in the cluster; session ttl is 1.5s here and 3s in the cluster"},
+			{"several at once", func(c *Config) { c.Timing = cluster.FastTiming() }, "sbr.stable-after is 3s here and 5s in the cluster; session renew is 200ms here and 500ms in the cluster; session ttl is 1.5s here and 3s in the cluster"},
 		}},
 		{sbr.StaticQuorum{QuorumSize: 3}, []row{
 			{"quorum", with(sbr.StaticQuorum{QuorumSize: 2}), "sbr.quorum-size is 2 here and 3 in the cluster"},
@@ -194,16 +194,15 @@ func TestValidateReportsAllConflictingSettings(t *testing.T) {
 		want   []string
 	}{
 		{"much", Config{
-			AllowLossy: true, Strategy: sbr.StaticQuorum{Role: "bakend"}, KnownRoles: []string{"backend"},
+			Strategy: sbr.StaticQuorum{Role: "bakend"}, KnownRoles: []string{"backend"},
 			Timing: Timing{StableAfter: time.Second, Renew: time.Second, LeaderLease: 2 * time.Second, Patience: -1},
 		}, []string{
 			"quorum-size is 0: set it to more than half", `static-quorum counts the role "bakend", which is unknown (known are backend, front end)`,
-			"AllowLossy needs a store", `role 0 is "front end"`, "StableAfter 1s is not above SessionTTL 3s", "SessionTTL 3s is below 5 x Renew (1s)",
+			`role 0 is "front end"`, "StableAfter 1s is not above SessionTTL 3s", "SessionTTL 3s is below 5 x Renew (1s)",
 			"LeaderLease 2s is longer than Heartbeat 1s", "Patience is -1ns",
 		}},
 		{"even number of voters", Config{MaxVoters: 8}, []string{"MaxVoters must be"}},
 		{"too few voters", Config{MaxVoters: 3}, []string{"MaxVoters must be"}},
-		{"half required and not", Config{Arbiter: &memArbiter{}, AllowLossy: true, RequireHalf: true}, []string{"AllowLossy and RequireHalf contradict each other"}},
 		{"strict without a store", Config{Strategy: sbr.KeepOldest{Strict: true}}, []string{"strict keep-oldest needs a store"}},
 		{"a lease without a store", Config{Strategy: sbr.LeaseMajority{MinorityDelay: -1}}, []string{"lease-majority needs a store", "minority-delay is -1ns"}},
 		{"a strategy of another kind", Config{Strategy: &sbr.KeepMajority{}}, []string{"use the struct itself"}},

@@ -83,8 +83,6 @@ func (c *Cluster) Earlier(ctx context.Context) (earlier, overdue bool) {
 // ClaimedGeneration returns the generation that [Cluster.Earlier] has last read from the store, or 0. renewed is true
 // if the claim has changed since the first read, so a cluster has been running on this store rather than on the
 // original of a copy.
-//
-// Deprecated: Internal to Holdfast. Use [Cluster.View] for the generation of a member.
 func (c *Cluster) ClaimedGeneration() (number uint64, renewed bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

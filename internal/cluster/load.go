@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"iter"
-	"maps"
 	"math"
 	"slices"
 	"time"
@@ -123,27 +122,12 @@ func (m *meter) report(id member.NodeID) *placement.LoadReport {
 	return r
 }
 
-// sortedCounts yields the result of Config.Loads in the order that a meter needs.
-func sortedCounts(counts map[placement.Key]Counted) iter.Seq2[placement.Key, Counted] {
-	keys := slices.SortedFunc(maps.Keys(counts), placement.CompareKeys)
-	return func(yield func(placement.Key, Counted) bool) {
-		for _, k := range keys {
-			if !yield(k, counts[k]) {
-				return
-			}
-		}
-	}
-}
-
 // measureLoad measures this node's shards until ctx is done. The next renewal
 // sends the result to the leader.
 func (c *Cluster) measureLoad(ctx context.Context) {
 	counts := c.cfg.SortedLoads
 	if counts == nil {
-		if c.cfg.Loads == nil {
-			return
-		}
-		counts = func() iter.Seq2[placement.Key, Counted] { return sortedCounts(c.cfg.Loads()) }
+		return
 	}
 
 	m := meter{last: time.Now()}

@@ -1,6 +1,8 @@
 package cluster
 
 import (
+	"iter"
+	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -124,7 +126,7 @@ func TestHotShardsAreSpreadByMeasuredLoad(t *testing.T) {
 		r.change = func(c *Config) {
 			id := c.Self.ID
 			c.Types = map[string]int{"account": shards}
-			c.Loads = func() map[placement.Key]Counted {
+			c.SortedLoads = func() iter.Seq2[placement.Key, Counted] {
 				mu.Lock() // one at a time
 				defer mu.Unlock()
 				d := uint64(time.Since(counted) / time.Second)
@@ -145,7 +147,7 @@ func TestHotShardsAreSpreadByMeasuredLoad(t *testing.T) {
 						}
 					}
 				}
-				return out
+				return sortedCounts(out)
 			}
 		}
 		formed := r.form(3)
@@ -212,4 +214,16 @@ func TestOnlyMembersWithRoleOwnShards(t *testing.T) {
 			t.Errorf("got %q, want that it lacks the role", why)
 		}
 	})
+}
+
+// sortedCounts yields counts in the order that a meter needs.
+func sortedCounts(counts map[placement.Key]Counted) iter.Seq2[placement.Key, Counted] {
+	keys := slices.SortedFunc(maps.Keys(counts), placement.CompareKeys)
+	return func(yield func(placement.Key, Counted) bool) {
+		for _, k := range keys {
+			if !yield(k, counts[k]) {
+				return
+			}
+		}
+	}
 }

@@ -6,8 +6,6 @@ import "github.com/holdfast-go/holdfast/internal/protocol/table"
 // methods are called one at a time, in the order of the changes. They run on the
 // goroutine that updates the table, so they must not block or call methods of the
 // [Cluster].
-//
-// Deprecated: Internal to Holdfast. Use holdfast.Node.View to inspect a cluster.
 type Observer interface {
 	// TableReset replaces the observer's entire copy of the table.
 	TableReset(s table.Snapshot)

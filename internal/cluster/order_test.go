@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-go/holdfast/cluster"
 	"github.com/holdfast-go/holdfast/cluster/member"
 	"github.com/holdfast-go/holdfast/internal/protocol/placement"
 	"github.com/holdfast-go/holdfast/internal/protocol/table"
@@ -317,7 +318,7 @@ func TestStuckMoveRevokesOwnersSession(t *testing.T) {
 			return row.State == placement.Running && row.Owner == to.self.ID
 		})
 		took := time.Since(began)
-		if bound := DefaultMoveTimeout + 2*DefaultTiming().SessionTTL; took < DefaultMoveTimeout || took > bound {
+		if bound := DefaultMoveTimeout + 2*cluster.DefaultTiming().SessionTTL; took < DefaultMoveTimeout || took > bound {
 			t.Errorf("it took %v, want between %v and %v", took, DefaultMoveTimeout, bound)
 		}
 		r.owners.ignoreReleases("")

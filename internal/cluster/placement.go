@@ -115,7 +115,7 @@ func (c *Cluster) Explain(key placement.Key) (placement.Explanation, error) {
 	now := time.Now()
 	f := placement.Facts{
 		Policy: c.placementPolicy(), Now: now, MoveTimeout: c.cfg.MoveTimeout, Leader: c.replica.Leader().Node.ID,
-		SessionEnd: c.cfg.Timing.sessionTiming().ExpireAfter(),
+		SessionEnd: sessionTiming(c.cfg.Timing).ExpireAfter(),
 	}
 	switch {
 	case c.generation.Load() == 0:

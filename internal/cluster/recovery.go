@@ -25,7 +25,7 @@ func (c *Cluster) newRecovery() *protocol.Recovery {
 	return protocol.NewRecovery(protocol.RecoveryRules{
 		Self: c.self, Session: t.SessionTTL, Election: electionTime(t), Heartbeat: t.Heartbeat, Lease: c.leaseDuration(),
 		Timeouts: generation.Patience{Lost: t.LostAfter, Hopeless: 2 * t.Heartbeat, Behind: t.SessionTTL + t.StableAfter},
-		Strategy: c.cfg.Strategy, Store: c.cfg.Arbiter != nil, AllowLossy: c.cfg.AllowLossy,
+		Strategy: c.cfg.Strategy, Store: c.cfg.Arbiter != nil,
 		AgreesToLossy: c.cfg.agreesToLossy(),
 	})
 }

@@ -33,7 +33,7 @@ type generationSession struct {
 func (s *ownSession) begin(c *Cluster, in *instance) *generationSession {
 	g := &generationSession{base: time.Now()}
 	if in != nil {
-		g.part = newPart(c, protocol.NewSession(c.self.ID, in.genState, c.cfg.Timing.sessionTiming(), g.base))
+		g.part = newPart(c, protocol.NewSession(c.self.ID, in.genState, sessionTiming(c.cfg.Timing), g.base))
 		g.in, g.after = in, g.afterStep
 	}
 	s.latest.Store(g)

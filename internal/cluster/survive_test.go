@@ -120,7 +120,7 @@ func (r *rig) goOn(survivors ...*node) (took time.Duration) {
 		}
 		return served(survivors...)
 	})
-	if wait := survivors[0].cfg.Timing.sessionTiming().ExpireAfter(); took < wait {
+	if wait := sessionTiming(survivors[0].cfg.Timing).ExpireAfter(); took < wait {
 		r.t.Errorf("got %v, want at least %v: sessions of the old generation may run", took, wait)
 	}
 	r.awaitBalanced(survivors...)
@@ -250,15 +250,6 @@ func TestMinorityStopsIfOneMemberRequiresHalf(t *testing.T) {
 	}
 }
 
-func TestMinoritySurvivesWithAllowLossy(t *testing.T) {
-	inBubble(t, func(t *testing.T, r *rig) {
-		r.change = func(c *Config) { c.AllowLossy = true }
-		nodes := r.form(3)
-		r.killAll(nodes[1:])
-		r.goOn(nodes[0])
-	})
-}
-
 // A minority can survive once the last node with RequireHalf has left.
 func TestUpdateLetsMinoritySurvive(t *testing.T) {
 	requireHalf := func(c *Config) { c.RequireHalf = true }
@@ -336,7 +327,7 @@ func TestSecondSuccessorAlsoWaitsForOldSessions(t *testing.T) {
 		first.kill()
 		last := without(survivors, first)[0]
 		r.await(testTimeout, "the last one serves", func() bool { return r.arbiter.nth(last.View().Generation) == 3 && last.keepsRunning() && served(last) })
-		if took, wait := time.Since(start), last.cfg.Timing.sessionTiming().ExpireAfter(); took < wait {
+		if took, wait := time.Since(start), sessionTiming(last.cfg.Timing).ExpireAfter(); took < wait {
 			t.Errorf("got a session after %v, want at least %v: those of the first generation may still run", took, wait)
 		}
 	})

@@ -12,7 +12,6 @@ import (
 	"github.com/holdfast-go/holdfast/internal/protocol/session"
 	"github.com/holdfast-go/holdfast/internal/remote"
 	"github.com/holdfast-go/holdfast/internal/wire"
-	"github.com/holdfast-go/holdfast/internal/wiring/leaving"
 )
 
 // Voters returns the members that vote in Raft, according to this node's latest Raft
@@ -62,24 +61,23 @@ func (c *Cluster) askLeaderForVoters(ctx context.Context) (voters []member.NodeI
 	return voters, len(voters) > 0
 }
 
-// VoteNeeded probes the voters, and reports whether the other members could lose their quorum if this node stopped
-// now. That is the case if this node is a voter, and another voter is silent or the voters that stay are not a majority.
-//
-// Deprecated: Internal to Holdfast. Use holdfast.Node.Shutdown, which waits while the vote is needed.
-func (c *Cluster) VoteNeeded(ctx context.Context) bool { return c.checkVote(ctx) != leaving.Vote{} }
+// Vote has the reasons why the other members need a node's vote. The zero value means that they do not.
+type Vote struct {
+	// Silent is set if another voter does not respond.
+	Silent bool
+	// Decisive is set if the responsive voters that stay are not a majority.
+	Decisive bool
+}
 
-// voterRef keeps the embedded field of Cluster unexported.
-type voterRef = leaving.Voter
-
-// checkVote implements leaving.CheckVote.
-func (c *Cluster) checkVote(ctx context.Context) leaving.Vote {
+// CheckVote probes the voters, and reports whether the other members could lose their quorum if this node stopped now.
+func (c *Cluster) CheckVote(ctx context.Context) Vote {
 	in := c.instance()
 	if in == nil {
-		return leaving.Vote{}
+		return Vote{}
 	}
 	voters := generation.IDs(in.voters())
 	if !slices.Contains(voters, c.self.ID) {
-		return leaving.Vote{}
+		return Vote{}
 	}
 
 	// Raft often does not notify a server of its removal, so the leader's configuration takes precedence.
@@ -89,7 +87,7 @@ func (c *Cluster) checkVote(ctx context.Context) leaving.Vote {
 		voters = current
 	}
 	if !slices.Contains(voters, c.self.ID) {
-		return leaving.Vote{}
+		return Vote{}
 	}
 
 	var others []member.Node
@@ -103,10 +101,10 @@ func (c *Cluster) checkVote(ctx context.Context) leaving.Vote {
 
 	members := c.View().Members
 	if !protocol.VoteNeeded(members, probed, c.SessionValid()) {
-		return leaving.Vote{}
+		return Vote{}
 	}
 	silent, decisive := protocol.ExplainVote(members, probed)
-	return leaving.Vote{Silent: silent, Decisive: decisive}
+	return Vote{Silent: silent, Decisive: decisive}
 }
 
 // onVoters replies with the voters, or with an empty list if this node does not know them.
@@ -118,21 +116,21 @@ func (c *Cluster) onVoters(m remote.Message) {
 }
 
 // AllowsLossy reports whether the cluster would currently keep running after a failure
-// that leaves fewer than half of its voters. The result is true if this node sets
-// Config.AllowLossy, or if the store records that all members allow it. AllowsLossy
+// that leaves fewer than half of its voters. The result is true if the store
+// records that all members allow it. AllowsLossy
 // returns an error if it cannot read the store.
 func (c *Cluster) AllowsLossy(ctx context.Context) (bool, error) {
-	if c.cfg.AllowLossy || c.cfg.Arbiter == nil {
-		return c.cfg.AllowLossy, nil
+	if c.cfg.Arbiter == nil {
+		return false, nil
 	}
 	row, err := c.readRow(ctx)
 	return row.Lossy, err
 }
 
 // Simulated converts t for use in a simulated partition.
-func (t Timing) Simulated() partition.Timing {
+func Simulated(t Timing) partition.Timing {
 	t = t.WithDefaults()
-	shardsMove := t.sessionTiming().ExpireAfter()
+	shardsMove := sessionTiming(t).ExpireAfter()
 	return partition.Timing{
 		Election: 2 * t.Heartbeat, SessionEnds: t.SessionTTL, ShardsMove: shardsMove, Downed: shardsMove + t.StableAfter,
 		Hopeless: 2 * t.Heartbeat, GiveUp: t.LostAfter, Patience: t.Patience,

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-go/holdfast/cluster"
 	"github.com/holdfast-go/holdfast/cluster/member"
 	"github.com/holdfast-go/holdfast/internal/protocol/partition"
 	"github.com/holdfast-go/holdfast/internal/protocol/voters"
@@ -144,7 +145,7 @@ func TestPartitionEndsAsSimulated(t *testing.T) {
 
 				r.partitionAs(nodes, tt.partition)
 				begin := time.Now()
-				timing := DefaultTiming().Simulated()
+				timing := Simulated(cluster.DefaultTiming())
 				var contenders [][]*node
 				for _, o := range sim.Outcomes {
 					side := slices.DeleteFunc(slices.Clone(nodes), func(n *node) bool {
@@ -234,7 +235,7 @@ func simulate(t *testing.T, nodes []*node, numbers string) partition.Simulation 
 		t.Fatalf("%s does not vote", n.self)
 	}
 
-	c := partition.Cluster{Voters: votes, Leader: n.View().Leader, Store: true, AllowLossy: true, Timing: n.cfg.Timing.Simulated()}
+	c := partition.Cluster{Voters: votes, Leader: n.View().Leader, Store: true, AllowLossy: true, Timing: Simulated(n.cfg.Timing)}
 	for _, m := range n.View().Members {
 		c.Members = append(c.Members, sbr.Member{Member: m})
 	}

@@ -45,16 +45,6 @@ func TestGeneratedProgramsRunAsAtTheRelease(t *testing.T) {
 	}
 }
 
-// The comparison finds a known regression: release 10 cancels the later effects of a durable state's batch.
-func TestGeneratorFindsLostEffectsAtTheRelease(t *testing.T) {
-	const seed = 18
-	before, now := release("release9").buildGenerator(t), release("release10").buildGenerator(t)
-	got := findRegressions(t, before, now, before.run(t, seed), now.run(t, seed))
-	if !slices.Contains(got, "lost-effect/steady") {
-		t.Errorf("got the regressions %v, want lost effects", got)
-	}
-}
-
 // A programOutcome counts the differences between one run of a generated program and a perfect run, by kind.
 type programOutcome struct {
 	Seed        int

@@ -15,43 +15,31 @@ import (
 )
 
 // TestHealthyWorkSucceedsAsAtTheRelease runs the generated workloads and values of package healthy on
-// this version and on earlier releases. Every case that passes on a release must still pass.
+// this version and on the latest release. Every case that passes on the release must still pass.
 func TestHealthyWorkSucceedsAsAtTheRelease(t *testing.T) {
-	now := runHealthy(t, root)
-	// Release 4 is the last one without admission control and value checks.
-	for _, r := range []release{"release4", latest(t)} {
-		t.Run(string(r), func(t *testing.T) {
-			checkout := r.checkout(t)
-			for _, dir := range []string{"internal/compat/healthy", "internal/testkit/valuetest"} {
-				there := filepath.Join(checkout, dir)
-				if err := errors.Join(os.RemoveAll(there), os.CopyFS(there, os.DirFS(filepath.Join(root, dir)))); err != nil {
-					t.Fatal(err)
-				}
-			}
+	checkout := latest(t).checkout(t)
+	for _, dir := range []string{"internal/compat/healthy", "internal/testkit/valuetest"} {
+		there := filepath.Join(checkout, dir)
+		if err := errors.Join(os.RemoveAll(there), os.CopyFS(there, os.DirFS(filepath.Join(root, dir)))); err != nil {
+			t.Fatal(err)
+		}
+	}
 
-			if r == "release4" { // it lacks journal.ErrSlow
-				if err := os.Remove(filepath.Join(checkout, "internal/compat/healthy/throttled_test.go")); err != nil {
-					t.Fatal(err)
-				}
-			}
+	now, passed := runHealthy(t, root), map[string]int{}
+	for name, before := range runHealthy(t, checkout) {
+		if !before.passed {
+			continue
+		}
+		test, _, _ := strings.Cut(name, "/")
+		passed[test]++
+		if !now[name].passed {
+			t.Errorf("%s passes on the release, but not on this version:\n%s", name, now[name].output)
+		}
+	}
 
-			passed := map[string]int{}
-			for name, before := range runHealthy(t, checkout) {
-				if !before.passed {
-					continue
-				}
-				test, _, _ := strings.Cut(name, "/")
-				passed[test]++
-				if !now[name].passed {
-					t.Errorf("%s passes on the release, but not on this version:\n%s", name, now[name].output)
-				}
-			}
-
-			t.Log("cases that pass on the release:", passed)
-			if passed["TestGeneratedWorkloads"] < healthySeeds/2 || passed["TestGeneratedValues"] < healthySeeds {
-				t.Error("too few cases pass on the release for a meaningful comparison")
-			}
-		})
+	t.Log("cases that pass on the release:", passed)
+	if passed["TestGeneratedWorkloads"] < healthySeeds/2 || passed["TestGeneratedValues"] < healthySeeds {
+		t.Error("too few cases pass on the release for a meaningful comparison")
 	}
 }
 

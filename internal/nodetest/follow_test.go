@@ -80,7 +80,7 @@ func settled(ctx context.Context, t *testing.T, nodes ...*holdfast.Node) {
 	t.Helper()
 	for _, n := range nodes {
 		waittest.Until(t, "every node knows the others", func() bool { return n.PubSub().Stats().Members == len(nodes)-1 })
-		if err := n.PubSub().Settle(ctx); err != nil {
+		if err := n.PubSub().AwaitSubscriptions(ctx); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -186,7 +186,7 @@ func TestTopicSpansNodesUntilShutdown(t *testing.T) {
 		ctx := within(t, 20*time.Second)
 		for _, n := range nodes {
 			waittest.Until(t, "every node knows the others", func() bool { return n.PubSub().Stats().Members == 2 })
-			if err := n.PubSub().Settle(ctx); err != nil {
+			if err := n.PubSub().AwaitSubscriptions(ctx); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -28,8 +28,8 @@ type secured struct {
 	failures map[string]tlsFailure // by address
 }
 
-// load reads the files for the first time. It returns nil without TLS.
-func (t TLS) load(log *slog.Logger) (*secured, error) {
+// loadTLS reads the files for the first time. It returns nil without TLS.
+func loadTLS(t TLS, log *slog.Logger) (*secured, error) {
 	if t.Server != nil {
 		return &secured{accepts: t.Server.Clone(), dials: t.Client.Clone()}, nil
 	}

@@ -50,7 +50,7 @@ func ReadOwnership(ctx context.Context, a Arbiter, entityType string) (Ownership
 // row is not a valid ownership record, the result has the row's Version but no owner: its
 // other fields are zero.
 func ParseOwnership(row Claim) Ownership {
-	// The tools of release 1 mistook this row for a cluster's row, and may have overwritten it.
+	// Old stored data: the tools of release 1 mistook this row for a cluster's row, and may have overwritten it.
 	o := Ownership{}
 	if json.Unmarshal([]byte(row.Owner), &o) != nil {
 		o = Ownership{}
@@ -120,15 +120,17 @@ func (e *ForeignError) Error() string {
 // maxSwaps limits the attempts to write a row that other nodes write, too.
 const maxSwaps = 10
 
-// Own records cluster as the owner of some entity types. shards maps the name of each type
+// RecordOwner records cluster as the owner of some entity types. shards maps the name of each type
 // to its number of shards. If any of the types belongs to another cluster, Own writes
 // nothing and returns a *ForeignError for each such type. Any other error comes from the
 // store.
 //
 // In an existing store, a type can have events but no recorded owner.
-// Own assigns such a type only to a cluster that has already run on the store. Own rejects
+// RecordOwner assigns such a type only to a cluster that has already run on the store. It rejects
 // a new cluster, because the events may belong to another cluster in the store.
-func Own(ctx context.Context, s Journal, cluster string, shards map[string]int) error {
+//
+// Internal to Holdfast: it can change in any release.
+func RecordOwner(ctx context.Context, s Journal, cluster string, shards map[string]int) error {
 	var foreign []error
 	change := map[string]Ownership{}
 	for _, name := range slices.Sorted(maps.Keys(shards)) {
@@ -273,7 +275,7 @@ func hasEvents(ctx context.Context, s Journal, entityType string, shards int) (b
 }
 
 // Holder is implemented by a store that can quickly list its clusters and entity types, and
-// quickly check whether a type has events. [Own] needs that check. If the store is neither
+// quickly check whether a type has events. [RecordOwner] needs that check. If the store is neither
 // a Holder nor a [Prober], Own must read the type's slices to look for an event.
 type Holder interface {
 	Lister

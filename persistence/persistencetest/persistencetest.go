@@ -64,7 +64,7 @@ func New[S, E any](tb testing.TB, typ *persistence.Type[S, E]) *Kit[S, E] {
 	}
 	def := k.def
 	def.New = func() sharding.Behavior { return k.def.New() } // bind replaces the definition
-	k.router = sharding.Standalone(&def, sharding.Assignment{
+	k.router = sharding.NewTestRouter(&def, sharding.Assignment{
 		Generation: generation, Epoch: epoch, Node: node,
 		StopShard: func(cause error) { tb.Errorf("entity type %q: fenced: %v", def.Name, cause) },
 	}, k.routerFor)
@@ -80,12 +80,8 @@ func (k *Kit[S, E]) checkAtCleanup(tb testing.TB) {
 
 // bind binds the type again, so that it claims its shards again.
 func (k *Kit[S, E]) bind() {
-	shared, err := services.FromEnvironment()
-	if err != nil {
-		k.t.Fatal(err)
-	}
 	k.def = k.typ.BindStore(k.store, persistence.BindOptions{
-		Services: shared,
+		Services: services.New(),
 		Now:      func() time.Time { return k.now },
 		Check: func(problem error) {
 			if k.mistakes.Add(problem) {

@@ -298,7 +298,7 @@ func TestEntityCallsThroughCustomRouter(t *testing.T) {
 		return []struct{}{{}}, err
 	}, func(r persistence.Result[int]) int { return r.State })
 	kit, others := persistencetest.New(t, orders), persistencetest.New(t, accounts)
-	ctx := sharding.Through(t.Context(), others, "")
+	ctx := sharding.RequireRouter(t.Context(), others, "")
 	if got, err := pay.Ask(sharding.CommandID(ctx, "key"), kit, "o1", 5); got != 1 || err != nil {
 		t.Errorf("got %d, %v, want 1", got, err)
 	}

@@ -44,7 +44,7 @@ func TestNewEventEndsBackoff(t *testing.T) {
 			store.down.Store(true)
 			time.Sleep(3 * time.Second)
 			if round%2 == 1 {
-				p.bell.Ring(journal.Slice{Type: "account"})
+				p.shared.Bell.Ring(journal.Slice{Type: "account"})
 			}
 			time.Sleep(37 * time.Second)
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/wait"
+	"github.com/holdfast-go/holdfast/internal/wiring/services"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
@@ -21,11 +22,11 @@ import (
 type loaded struct {
 	*ledger
 
-	reads *looked
-	bell  *persistence.Bell
-	view  *projection.ConcurrentView
-	ids   [journal.Slices]string
-	sent  atomic.Int64
+	reads  *looked
+	shared *services.Services
+	view   *projection.ConcurrentView
+	ids    [journal.Slices]string
+	sent   atomic.Int64
 
 	mu sync.Mutex
 	// lags has the delay of each committed event, by entity and in order.
@@ -37,7 +38,7 @@ type loaded struct {
 // newLoaded starts a view whose handler takes cost(e) for an event.
 func newLoaded(t *testing.T, cost func(e projection.Envelope[Deposited]) time.Duration) *loaded {
 	t.Helper()
-	l := &loaded{ledger: newLedger(t, memory.New()), bell: persistence.NewBell(), lags: map[string][]time.Duration{}}
+	l := &loaded{ledger: newLedger(t, memory.New()), shared: services.NewWithBell(), lags: map[string][]time.Duration{}}
 	l.reads, l.view = &looked{Journal: l.store}, projection.NewConcurrentView(l.store)
 	for slice := range l.ids {
 		l.ids[slice] = inSlice(slice)
@@ -59,7 +60,7 @@ func newLoaded(t *testing.T, cost func(e projection.Envelope[Deposited]) time.Du
 			})
 			return ctx.Err()
 		},
-	}, l.reads, persistence.BindOptions{Bell: l.bell}), process(0, 1, 1))
+	}, l.reads, persistence.BindOptions{Services: l.shared}), process(0, 1, 1))
 	time.Sleep(time.Second)
 	l.reads.one.Store(0)
 	l.view.Transactions.Store(0)
@@ -71,7 +72,7 @@ func (l *loaded) stream(perSecond int, d time.Duration) {
 	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(time.Second / time.Duration(perSecond)) {
 		slice := int(l.sent.Add(1)) % journal.Slices
 		l.deposit(l.ids[slice], 1)
-		l.bell.Ring(journal.Slice{Type: "account", Index: slice})
+		l.shared.Bell.Ring(journal.Slice{Type: "account", Index: slice})
 	}
 	time.Sleep(10 * time.Second)
 }
@@ -186,7 +187,7 @@ func TestRareSlowEventsStaySeparate(t *testing.T) {
 			for slice := range 3 {
 				l.deposit(l.ids[slice], 1)
 			}
-			l.bell.Ring(journal.Slice{Type: "account"})
+			l.shared.Bell.Ring(journal.Slice{Type: "account"})
 			time.Sleep(20 * time.Second)
 		}
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/internal/record/polling"
+	"github.com/holdfast-go/holdfast/internal/wiring/services"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
@@ -33,14 +34,14 @@ func (s *strained) Tail(ctx context.Context, slice journal.Slice, after journal.
 // follow starts a view of the first 16 slices, whose handler returns err.
 func (p *polled) follow(t *testing.T, store journal.Journal, err error) {
 	t.Helper()
-	p.bell, p.handled, p.logged = persistence.NewBell(), make(chan struct{}, 100), &records{}
+	p.shared, p.handled, p.logged = services.NewWithBell(), make(chan struct{}, 100), &records{}
 	start(t, bind(t, projection.Config[Deposited, projection.NoTx]{
 		Name: "mail", Source: p.typ, View: projection.Idempotent(nil), Parallel: 16, PollTo: p.pollTo,
 		Handle: func(context.Context, projection.NoTx, projection.Envelope[Deposited]) error {
 			p.handled <- struct{}{}
 			return err
 		},
-	}, store, persistence.BindOptions{Bell: p.bell, Logger: p.logged.logger()}), process(0, 4, 1))
+	}, store, persistence.BindOptions{Services: p.shared, Logger: p.logged.logger()}), process(0, 4, 1))
 }
 
 // Polls slow down only while the store is overloaded, and notified events do not wait for them.
@@ -134,7 +135,7 @@ func TestRecheckPollsImmediately(t *testing.T) {
 		p.follow(t, p.ledger.store, nil)
 		time.Sleep(10 * time.Second)
 		p.write(0, false)
-		persistence.BindOptions{Bell: p.bell}.WithDefaults().Services.Pollers.Recheck("account")
+		p.shared.Pollers.Recheck("account")
 		p.wantWithin("an event without a notification", 0)
 	})
 }

@@ -11,8 +11,10 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast"
+	"github.com/holdfast-go/holdfast/internal/record/bell"
 	"github.com/holdfast-go/holdfast/internal/sim/rig"
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
+	"github.com/holdfast-go/holdfast/internal/wiring/services"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
@@ -59,25 +61,25 @@ type polled struct {
 	*ledger
 
 	store   *metered
-	bell    *persistence.Bell
+	shared  *services.Services
 	handled chan struct{}
 	logged  *records
 	// pollTo is the setting of the view that follow starts.
 	pollTo time.Duration
 }
 
-func newPolled(t *testing.T, relay persistence.Relay, pollTo, delay time.Duration) *polled {
+func newPolled(t *testing.T, relay bell.Relay, pollTo, delay time.Duration) *polled {
 	t.Helper()
-	p := &polled{ledger: newLedger(t, memory.New()), bell: persistence.NewBell(), handled: make(chan struct{}, 10), logged: &records{}}
+	p := &polled{ledger: newLedger(t, memory.New()), shared: services.NewWithBell(), handled: make(chan struct{}, 10), logged: &records{}}
 	p.store = &metered{Journal: p.ledger.store, delay: delay}
-	p.bell.Connect(relay)
+	p.shared.Bell.Connect(relay)
 	start(t, bind(t, projection.Config[Deposited, projection.NoTx]{
 		Name: "totals", Source: p.typ, View: projection.Idempotent(nil), PollTo: pollTo,
 		Handle: func(context.Context, projection.NoTx, projection.Envelope[Deposited]) error {
 			p.handled <- struct{}{}
 			return nil
 		},
-	}, p.store, persistence.BindOptions{Bell: p.bell, Logger: p.logged.logger()}), process(0, journal.Slices/polledSlices, 1))
+	}, p.store, persistence.BindOptions{Services: p.shared, Logger: p.logged.logger()}), process(0, journal.Slices/polledSlices, 1))
 	time.Sleep(3 * time.Minute)
 	return p
 }
@@ -86,7 +88,7 @@ func newPolled(t *testing.T, relay persistence.Relay, pollTo, delay time.Duratio
 func (p *polled) write(slice int, notify bool) {
 	p.deposit(inSlice(slice), 1)
 	if notify {
-		p.bell.Ring(journal.Slice{Type: "account", Index: slice})
+		p.shared.Bell.Ring(journal.Slice{Type: "account", Index: slice})
 	}
 }
 
@@ -102,7 +104,7 @@ func (p *polled) wantWithin(what string, d time.Duration) {
 
 func TestIdlePollRate(t *testing.T) {
 	for name, c := range map[string]struct {
-		relay    persistence.Relay
+		relay    bell.Relay
 		pollTo   time.Duration
 		min, max int64 // reads per slice in a minute
 	}{
@@ -281,14 +283,14 @@ func (s *sliced) TailSlices(ctx context.Context, entityType string, after map[in
 func TestIdleReactionsShareOnePoll(t *testing.T) {
 	for _, reactions := range []int64{1, 30} {
 		synctest.Test(t, func(t *testing.T) {
-			store, bell := &sliced{Store: memory.New()}, persistence.NewBell()
+			store, shared := &sliced{Store: memory.New()}, services.NewWithBell()
 			l := newLedger(t, store)
 			var handled atomic.Int64
 			for i := range reactions {
 				b, err := projection.React(fmt.Sprint("mail-", i), l.typ, projection.FromNow(), func(context.Context, sharding.Router, projection.Envelope[Deposited]) error {
 					handled.Add(1)
 					return nil
-				}).Bind(store, persistence.BindOptions{Bell: bell})
+				}).Bind(store, persistence.BindOptions{Services: shared})
 				if err != nil {
 					t.Fatal(err)
 				}

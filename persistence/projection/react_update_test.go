@@ -17,6 +17,7 @@ import (
 	"github.com/holdfast-go/holdfast/holdfasttest"
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/wait"
+	"github.com/holdfast-go/holdfast/internal/wiring/services"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
 	"github.com/holdfast-go/holdfast/persistence/projection"
@@ -80,7 +81,7 @@ func TestHandlerOutlastsTimeout(t *testing.T) {
 					})
 				}
 
-				b, err := p.Bind(l.store, persistence.BindOptions{Steady: true, Bell: persistence.NewBell()})
+				b, err := p.Bind(l.store, persistence.BindOptions{Steady: true, Services: services.NewWithBell()})
 				if err != nil {
 					t.Fatal(err)
 				}

@@ -1,12 +1,10 @@
 package projection
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/holdfast-go/holdfast/internal/encoding/clip"
+)
 
 // shorten returns a text that every store accepts, with at most n bytes.
-func shorten(s string, n int) string {
-	s = strings.ReplaceAll(s, "\x00", "\uFFFD")
-	if len(s) > n {
-		s = s[:n]
-	}
-	return strings.ToValidUTF8(s, "")
-}
+func shorten(s string, n int) string { return clip.Text(strings.ReplaceAll(s, "\x00", "\uFFFD"), n) }

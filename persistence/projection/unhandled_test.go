@@ -5,14 +5,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/wiring/services"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/projection"
 )
 
-// Entities keep events by what a projection says, see persistence.Bell.Need.
+// Entities keep events by what a projection says, see Bell.Need.
 func TestProjectionReportsOldestUnhandledTime(t *testing.T) {
 	l, db := memoryRig(t)
-	b := bind(t, fast(projection.Config[Deposited, *sql.Tx]{View: projection.SQLite(db)}), l.store, persistence.BindOptions{Bell: persistence.NewBell()})
+	b := bind(t, fast(projection.Config[Deposited, *sql.Tx]{View: projection.SQLite(db)}), l.store, persistence.BindOptions{Services: services.NewWithBell()})
 	want := func(what string, slice int, from, to time.Time) {
 		t.Helper()
 		if got, err := b.Unhandled(t.Context(), slice); err != nil || got.Before(from) || got.After(to) {

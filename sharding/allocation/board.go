@@ -57,12 +57,14 @@ func NewBoard(shards int, nodes []Node) *Board {
 	slices.SortFunc(nodes, func(a, b Node) int {
 		return cmp.Or(member.CompareAddr(a.Addr, b.Addr), cmp.Compare(a.ID, b.ID))
 	})
-	return InOrder(shards, nodes)
+	return NewSortedBoard(shards, nodes)
 }
 
-// InOrder is like [NewBoard], but requires nodes to be sorted by address. The Board
+// NewSortedBoard is like [NewBoard], but requires nodes to be sorted by address. The Board
 // retains and modifies the slice instead of copying it.
-func InOrder(shards int, nodes []Node) *Board {
+//
+// Internal to Holdfast: it can change in any release.
+func NewSortedBoard(shards int, nodes []Node) *Board {
 	b := &Board{nodes: nodes, byID: make(map[member.NodeID]int, len(nodes)), shards: shards, unit: 1}
 	if len(nodes) == 0 {
 		return b

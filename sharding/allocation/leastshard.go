@@ -75,10 +75,10 @@ func (s LeastShard) Validate() error {
 	)
 }
 
-// Suitability compares two nodes as candidates to receive a shard. The result is negative
+// suitability compares two nodes as candidates to receive a shard. The result is negative
 // if x is the better candidate. It prefers a node that is not leaving, then the newer app
 // version, then the node with fewer shards.
-func Suitability(x, y Node) int {
+func suitability(x, y Node) int {
 	if x.Status != y.Status {
 		return cmp.Compare(departureRank(x.Status), departureRank(y.Status))
 	}
@@ -94,7 +94,7 @@ func departureRank(s member.Status) int {
 	return 0
 }
 
-// Pick implements Strategy. It returns the best node according to [Suitability]. Ties go
+// Pick implements Strategy. It returns the best node for a shard. Ties go
 // to the node with the fewest shards across all entity types.
 func (s LeastShard) Pick(b *Board, _ int, _ float64) (id member.NodeID, ok bool) {
 	best := -1
@@ -114,7 +114,7 @@ func (b *Board) compareSuitability(i, j int) int {
 	if x.Status == y.Status && b.newest[i] && b.newest[j] { // the usual case, without parsing versions
 		return cmp.Or(cmp.Compare(x.Shards, y.Shards), cmp.Compare(x.Total, y.Total))
 	}
-	return cmp.Or(Suitability(*x, *y), cmp.Compare(x.Total, y.Total))
+	return cmp.Or(suitability(*x, *y), cmp.Compare(x.Total, y.Total))
 }
 
 // Even implements Strategy.
@@ -140,7 +140,7 @@ func (s LeastShard) Rebalance(b *Board, r Request) []Move {
 		}
 	}
 
-	slices.SortStableFunc(nodes, func(x, y ownedShards) int { return Suitability(x.Node, y.Node) })
+	slices.SortStableFunc(nodes, func(x, y ownedShards) int { return suitability(x.Node, y.Node) })
 	var chosen []Shard
 	if s.Threshold > 0 {
 		chosen = s.chooseFromFullest(nodes, moving)

@@ -113,11 +113,7 @@ func (k *Kit) start(tb testing.TB) {
 // bind returns the types as one process has them.
 func (k *Kit) bind(p *process) []sharding.Entity {
 	var out []sharding.Entity
-	bell := persistence.NewBell() // so that projections need not poll
-	shared, err := services.FromEnvironment()
-	if err != nil {
-		k.Fatal(err)
-	}
+	shared := services.NewWithBell() // so that projections need not poll
 
 	p.policy = shared.Retries
 	k.mu.Lock()
@@ -125,7 +121,7 @@ func (k *Kit) bind(p *process) []sharding.Entity {
 	k.mu.Unlock()
 	for _, e := range k.entities {
 		if b, ok := e.(persistence.Bindable); ok {
-			e = b.BindStore(p, persistence.BindOptions{Logger: slog.New(&mismatchHandler{k: k}), Steady: true, Bell: bell, Services: shared, Shards: fewShards})
+			e = b.BindStore(p, persistence.BindOptions{Logger: slog.New(&mismatchHandler{k: k}), Steady: true, Services: shared, Shards: fewShards})
 		}
 		d := *e.Definition()
 		if d.Shards == 0 {

@@ -27,8 +27,6 @@
 //  3. Changes in the cluster appear without a reload.
 //  4. An admin operation requires a token, and the operator sees a dry run first.
 //  5. Entity contents require a token and are rendered as text.
-//
-// Deprecated: Internal to Holdfast. Open the management port of a node, which serves the dashboard.
 package dashboard
 
 // Tests for the statements in the package comment:

@@ -68,8 +68,7 @@ func (c *Collector) depositSecret(ctx context.Context, entityType, id string) (e
 	}
 
 	secret, err := c.vault.secretOf(ctx, entityType, id)
-	// An older node cannot store a secret. Another tenant's entity cannot be read either.
-	if sharding.CodeOf(err) == sharding.Malformed || errors.Is(err, sharding.ErrOtherTenant) {
+	if errors.Is(err, sharding.ErrOtherTenant) { // such an entity cannot be read either
 		return false
 	}
 

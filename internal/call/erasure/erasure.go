@@ -32,8 +32,8 @@ var (
 	ErrNoKeyring = errors.New("the keys of a person are not available")
 )
 
-// SecretMethod is passed to persistence.Void to store a secret in an entity, as the reply of the command whose
-// ID the context has. The request is the secret, and the reply is its stored form. Using Void makes the call
+// SecretMethod is passed to persistence.CancelCommand to store a secret in an entity, as the reply of the command whose
+// ID the context has. The request is the secret, and the reply is its stored form. Using CancelCommand makes the call
 // fail immediately on a node that cannot store secrets, whereas a call of a new method would wait for a node
 // that has it.
 var SecretMethod = &sharding.MethodDef{ //nolint:gochecknoglobals // it never changes

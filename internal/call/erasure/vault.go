@@ -25,7 +25,7 @@ const (
 // Vault stores and finds secrets. It implements once.Vault.
 type Vault struct {
 	Store journal.Streams
-	// Void is persistence.Void, which this package cannot import.
+	// Void is persistence.CancelCommand, which this package cannot import.
 	Void     func(ctx context.Context, r sharding.Router, entityType, id string, m *sharding.MethodDef, request any) (any, error)
 	Keyrings *Keyrings
 	// Router defaults to the Router of the function's context.

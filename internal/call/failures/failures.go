@@ -2,11 +2,11 @@ package failures
 
 import (
 	"maps"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/encoding/clip"
 	"github.com/holdfast-go/holdfast/internal/encoding/safeurl"
 )
 
@@ -161,10 +161,7 @@ func (t *Tracker) Failed(op Operation, f Failure) {
 	if t == nil {
 		return
 	}
-	f.Text = safeurl.Text(f.Text)
-	if len(f.Text) > maxText {
-		f.Text = strings.ToValidUTF8(f.Text[:maxText/2]+"…"+f.Text[len(f.Text)-maxText/2:], "")
-	}
+	f.Text = clip.Middle(safeurl.Text(f.Text), maxText/2, maxText/2)
 
 	t.mu.Lock()
 	defer t.mu.Unlock()

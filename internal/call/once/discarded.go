@@ -6,7 +6,7 @@ import (
 	"fmt"
 )
 
-// Release 8 discarded the results of Record if the handler of a conditional command had changed nothing, and stored
+// Old stored data: release 8 discarded the results of Record if the handler of a conditional command had changed nothing, and stored
 // later results in a separate series of records:
 //
 //	journal: result, void        series: result, null, result, null, ...

@@ -2,19 +2,11 @@ package once
 
 import "context"
 
-// VoidMethod is the method of persistence.Void, which also stores secrets. It never changes a state.
+// VoidMethod is the method of persistence.CancelCommand, which also stores secrets. It never changes a state.
 const VoidMethod = "holdfast.void"
 
-// IsLive reports whether a call with ctx and n bypasses the invocation, and therefore runs in every run.
-//
-// Policy.Live does not affect the commands that a handler or route sends with its own context, or that a Job sends
-// through its router. They always take effect once.
-func (v *Invocation) IsLive(ctx context.Context, n Naming, query bool) bool {
-	if n.Live || (query && n.Record != "") {
-		return true
-	}
-	return v.livePolicy.Load() && (query || v.cfg.Place == Retried || n.Lane == CarriedLane || (v.cfg.Place == Job && !v.abortsOnFailure(ctx)))
-}
+// IsLive reports whether a call bypasses the invocation, and therefore runs in every run.
+func (n Naming) IsLive(query bool) bool { return n.Live || (query && n.Record != "") }
 
 // Inherits reports whether a command ID was in the context that the function has received.
 func (v *Invocation) Inherits(id string) bool { return v != nil && id != "" && id == v.cfg.Inherited }

@@ -94,29 +94,6 @@ func TestLiveCallsRunEachTime(t *testing.T) {
 	})
 }
 
-// With the setting, guards see the current state, and only Steps and reminders repeat their commands.
-func TestLiveRetriesSetting(t *testing.T) {
-	t.Setenv("HOLDFAST_RETRIES", " Live")
-	inPlaces(t, everywhere, func(t *testing.T, p place) {
-		b, want := newBank(), 1
-		if slices.Contains(retried, p.name) {
-			want = 3
-		}
-		var mails atomic.Int32
-		p.complete(t, b, func(ctx context.Context, x *run) error {
-			n, err := b.balance.Ask(ctx, x.r, "b", struct{}{})
-			if n == 0 && err == nil {
-				mails.Add(1)
-				err = b.pay(ctx, x, "b", 1)
-			}
-			return b.failing(2, errors.Join(err, b.pay(ctx, x, "a", 1)))
-		}, b.has("a", want))
-		if mails.Load() != 1 {
-			t.Errorf("got %d mails, want 1", mails.Load())
-		}
-	})
-}
-
 func TestStaleReplyWarnsOnce(t *testing.T) {
 	plain := func(ctx context.Context) context.Context { return ctx }
 	inPlaces(t, []string{"handler", "step", "reaction"}, func(t *testing.T, p place) {

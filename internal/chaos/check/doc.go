@@ -25,9 +25,6 @@
 //   - [Owners] finds entities with two simultaneous owners.
 //   - [Told] finds faults that the service reported late, incorrectly or not at all, and reported
 //     problems that did not exist.
-//
-// Deprecated: Internal to Holdfast. Use the command "chaos test" or
-// [github.com/holdfast-go/holdfast/holdfasttest] to test your own service.
 package check
 
 // Each checker has a test that injects a bug into a correct run: TestLedgerFindsEveryBug,

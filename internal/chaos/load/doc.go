@@ -16,9 +16,6 @@
 //	refused   4xx: rejected by the bank's rules, without any change
 //	failed    did not run: the connection failed, or the response reports this
 //	unknown   may have run: there was no response, or the response reports this
-//
-// Deprecated: Internal to Holdfast. Use the command "chaos test" or
-// [github.com/holdfast-go/holdfast/holdfasttest] to test your own service.
 package load
 
 // Tests for the statements in the package comment:

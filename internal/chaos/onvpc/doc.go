@@ -4,7 +4,4 @@
 // A [github.com/holdfast-go/holdfast/ecslab/fleet.Fleet] spreads the nodes over the zones and replaces
 // nodes that exit, as ECS does. Clients connect directly to ready nodes, without a load balancer, ECS
 // API or DNS. This package adds faults in the database server, the certificate and the application.
-//
-// Deprecated: Internal to Holdfast. Use the command "chaos test" or
-// [github.com/holdfast-go/holdfast/holdfasttest] to test your own service.
 package onvpc

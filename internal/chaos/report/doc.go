@@ -5,8 +5,5 @@
 // directory holds the requests, one per line, and the statistics as JSON. [Table] builds the published
 // [Chaos results] from the JSON files.
 //
-// Deprecated: Internal to Holdfast. Use the command "chaos test" or
-// [github.com/holdfast-go/holdfast/holdfasttest] to test your own service.
-//
 // [Chaos results]: https://github.com/holdfast-go/holdfast/blob/main/docs/reference/tested.md#chaos-results
 package report

@@ -1,8 +1,5 @@
 // Package scenario (for Holdfast's own use) runs a fault plan against a target under load and checks
 // the results. It combines the other chaos packages.
-//
-// Deprecated: Internal to Holdfast. Use the command "chaos test" or
-// [github.com/holdfast-go/holdfast/holdfasttest] to test your own service.
 package scenario
 
 import (

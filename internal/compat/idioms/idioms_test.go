@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/holdfast-go/holdfast/sharding"
+	"github.com/holdfast-go/holdfast/workflow"
 )
 
 // An idiom is a function with its outcome. The boxes x and y start with 10 and 8, and all others with 0. The
@@ -170,9 +171,9 @@ func compensated(method string, amount int) func(*run) {
 // rows pays each row, and then stores its index plus next as the checkpoint.
 func rows(ids string, next int) func(*run) {
 	return func(x *run) {
-		for row, _ := lastCheckpoint(x.ctx); row < len(ids) && x.err == nil; row++ {
+		for row, _ := workflow.LastCheckpoint[int](x.ctx); row < len(ids) && x.err == nil; row++ {
 			x.withID(fmt.Sprint(row)).send("add", ids[row:row+1], 1)
-			x.call(func() error { return checkpoint(x.ctx, row+next) })
+			x.call(func() error { return workflow.Checkpoint(x.ctx, row+next) })
 		}
 	}
 }
@@ -189,9 +190,6 @@ func forEach(t *testing.T, test func(t *testing.T, i idiom, place string)) {
 				seen++
 				if seen%11 != 1 && os.Getenv("HOLDFAST_TEST_FULL") == "" {
 					t.Skip("not in the default sample; set HOLDFAST_TEST_FULL=1")
-				}
-				if checkpoint == nil && strings.HasPrefix(i.name, "checkpoint") {
-					t.Skip("this release has no checkpoints")
 				}
 				t.Parallel()
 				test(t, i, place)

@@ -4,17 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/sharding"
-)
-
-// These functions are nil in releases that lack them.
-var (
-	checkpoint     func(context.Context, int) error
-	lastCheckpoint func(context.Context) (int, bool)
-	live           func(context.Context) context.Context
-	record         func(context.Context, string, func(context.Context) (int, error)) (int, error)
-	makeStrict     func(persistence.BindOptions, func(error))
 )
 
 var errInjected = errors.New("connection reset")
@@ -99,7 +89,7 @@ func (x *run) live() *run {
 	if !x.w.explicit {
 		return x
 	}
-	return &run{x.state, live(x.ctx)}
+	return &run{x.state, sharding.Live(x.ctx)}
 }
 
 func (x *run) withID(id string) *run {
@@ -115,7 +105,7 @@ func (x *run) record(name string, f func(*run) int) (n int) {
 	}
 	x.call(func() (err error) {
 		x.recording = true
-		n, err = record(x.ctx, name, func(ctx context.Context) (int, error) {
+		n, err = sharding.Record(x.ctx, name, func(ctx context.Context) (int, error) {
 			n := f(&run{x.state, ctx})
 			return n, x.err
 		})

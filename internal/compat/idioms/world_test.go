@@ -130,7 +130,7 @@ type observed struct {
 func (e observed) BindStore(store journal.Journal, o persistence.BindOptions) sharding.Entity {
 	o.Check = nil
 	if e.w.strict {
-		makeStrict(o, func(problem error) {
+		o.Services.Retries.Strict = func(problem error) {
 			e.w.mu.Lock()
 			defer e.w.mu.Unlock()
 			for _, c := range e.w.cells {
@@ -138,7 +138,7 @@ func (e observed) BindStore(store journal.Journal, o persistence.BindOptions) sh
 					c.report = problem.Error()
 				}
 			}
-		})
+		}
 	}
 	return e.Bindable.BindStore(store, o)
 }

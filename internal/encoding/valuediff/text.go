@@ -12,6 +12,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/holdfast-go/holdfast/internal/encoding/clip"
 	"github.com/holdfast-go/holdfast/internal/encoding/codec"
 )
 
@@ -40,10 +41,7 @@ func text(v reflect.Value, at reflect.Type) string {
 	}
 	w := writer{home: packageOf(v.Type())}
 	w.writeValue(v, at, 0)
-	if w.Len() <= maxText {
-		return w.String()
-	}
-	return strings.ToValidUTF8(w.String()[:maxText], "") + "…"
+	return clip.End(w.String(), maxText)
 }
 
 // packageOf returns the package of a type, or that of its elements.

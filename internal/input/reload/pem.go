@@ -5,16 +5,29 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"log/slog"
 	"strings"
+
+	"github.com/holdfast-go/holdfast/internal/input/textfile"
 )
+
+// watchPEM is like Watch, but explains how to convert a binary file.
+func watchPEM[T any](log *slog.Logger, parse func([][]byte) (T, error), names ...string) (*Files[T], error) {
+	files, err := Watch(log, parse, names...)
+	if errors.Is(err, textfile.ErrBinary) {
+		return nil, fmt.Errorf("%w, in PEM form. Convert a certificate with 'openssl x509 -inform der', a key with "+
+			"'openssl pkey -inform der', and a .p12 or .pfx file with 'openssl pkcs12 -nodes'", err)
+	}
+	return files, err
+}
 
 // KeyPair watches a certificate and its key, in PEM form. Two files that do not
 // belong together, because only one of them is written yet, leave the pair as
 // it was.
 func KeyPair(log *slog.Logger, certFile, keyFile string) (*Files[*tls.Certificate], error) {
-	return Watch(log, func(files [][]byte) (*tls.Certificate, error) {
+	return watchPEM(log, func(files [][]byte) (*tls.Certificate, error) {
 		pair, err := tls.X509KeyPair(files[0], files[1])
 		if err != nil && isEncrypted(files[1]) {
 			err = fmt.Errorf("the key has a passphrase: save it without one, with 'openssl pkey -in %s -out %s.pem'", keyFile, keyFile)
@@ -34,7 +47,7 @@ func isEncrypted(key []byte) bool {
 
 // Bundle watches a file of CA certificates in PEM form.
 func Bundle(log *slog.Logger, name string) (*Files[*x509.CertPool], error) {
-	return Watch(log, func(files [][]byte) (*x509.CertPool, error) {
+	return watchPEM(log, func(files [][]byte) (*x509.CertPool, error) {
 		certs, err := parseBundle(files[0])
 		if err != nil {
 			return nil, fmt.Errorf("%s %w", name, err)
@@ -49,7 +62,7 @@ func Bundle(log *slog.Logger, name string) (*Files[*x509.CertPool], error) {
 
 // Authorities is like Bundle, but returns the individual certificates.
 func Authorities(log *slog.Logger, name string) (*Files[[]*x509.Certificate], error) {
-	return Watch(log, func(files [][]byte) ([]*x509.Certificate, error) { return parseBundle(files[0]) }, name)
+	return watchPEM(log, func(files [][]byte) ([]*x509.Certificate, error) { return parseBundle(files[0]) }, name)
 }
 
 // parseBundle wants every certificate to be whole: a bundle that is half written

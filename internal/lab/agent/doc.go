@@ -10,9 +10,6 @@
 // endpoints are compatible with package ecstask, the client that nodes use.
 //
 // Handlers are safe for concurrent use.
-//
-// Deprecated: Internal to Holdfast. Use the ecslab command or
-// [github.com/holdfast-go/holdfast/ecslab/lab].
 package agent
 
 // Tests for the statements in the package comment:

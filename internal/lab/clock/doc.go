@@ -7,7 +7,4 @@
 // clock. Time namespaces cannot do this, because they shift only the monotonic clock.
 //
 // The package requires root on linux/amd64. [Missing] reports unmet requirements.
-//
-// Deprecated: Internal to Holdfast. Use the ecslab command or
-// [github.com/holdfast-go/holdfast/ecslab/lab].
 package clock

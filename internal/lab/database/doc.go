@@ -4,7 +4,4 @@
 // The data is kept in memory and is lost when the program exits. PostgreSQL cannot run as root, so the
 // server runs as the user postgres or nobody. It must be installed (on Debian: apt-get install
 // postgresql).
-//
-// Deprecated: Internal to Holdfast. Use the command "chaos test" or
-// [github.com/holdfast-go/holdfast/holdfasttest] to test your own service.
 package database

@@ -9,7 +9,4 @@
 // [Fleet.Run] immediately replaces nodes that exit, as ECS does.
 //
 // It has the same requirements as package vpc. Any remaining nodes are killed when the program exits.
-//
-// Deprecated: Internal to Holdfast. Use the command "chaos test" or
-// [github.com/holdfast-go/holdfast/holdfasttest] to test your own service.
 package fleet

@@ -58,10 +58,6 @@ type Config struct {
 	// Discovery is where nodes find each other, as --discovery has it. Default: a file that the fleet
 	// keeps.
 	Discovery string
-	// Discover chose that file.
-	//
-	// Deprecated: it is the default.
-	Discover bool
 	// RequestTimeout is how long a node works on a request before it refuses. Default:
 	// 1 s.
 	RequestTimeout time.Duration
@@ -109,7 +105,7 @@ type Node struct {
 	// Version of the application.
 	Version int
 	// CPU bound, nil for none.
-	CPU *Quota
+	CPU *task.Quota
 
 	// The fleet's mutex guards these.
 	tried    bool // it runs another program than the fleet
@@ -259,7 +255,7 @@ func (f *Fleet) launch(ctx context.Context, n *Node, program string, env ...stri
 		return fmt.Errorf("%w: build it with 'make build', or name another with -bin", err)
 	}
 	if q := n.Process.CPU; q != nil {
-		n.CPU = &Quota{q}
+		n.CPU = q
 	}
 
 	f.mu.Lock()

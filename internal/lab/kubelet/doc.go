@@ -22,7 +22,4 @@
 // Images, registries, network policies, disks, and CPU and memory limits are not simulated.
 //
 // The programs of the control plane are built by '.ci/run kubernetes'. Needs root.
-//
-// Deprecated: Internal to Holdfast. Use [github.com/holdfast-go/holdfast/holdfasttest] to test a
-// service under faults.
 package kubelet

@@ -6,9 +6,6 @@
 // and [Server.Silence] stops all responses.
 //
 // [Server] is safe for concurrent use.
-//
-// Deprecated: Internal to Holdfast. Use the ecslab command or
-// [github.com/holdfast-go/holdfast/ecslab/lab].
 package resolver
 
 // Tests for the statements in the package comment:

@@ -73,7 +73,7 @@ type balancer struct {
 
 // step returns the number of clients to ask to reconnect.
 func (b *balancer) step(ctx context.Context) int {
-	wanted := b.PubSub.Wanted(topicName)
+	wanted := b.PubSub.HasSubscribers(topicName)
 	if (!wanted && b.Connections.Len() == 0) || b.Connections.Draining() {
 		b.unsubscribe()
 		return 0

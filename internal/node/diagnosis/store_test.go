@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-go/holdfast/internal/cluster"
-	"github.com/holdfast-go/holdfast/observe"
+	"github.com/holdfast-go/holdfast/cluster"
+	"github.com/holdfast-go/holdfast/internal/telemetry"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
 	"github.com/holdfast-go/holdfast/problems"
@@ -24,25 +24,25 @@ func TestStoreRejectionDiffersFromOutage(t *testing.T) {
 	late := fmt.Errorf("%w: write: %w", journal.ErrUnavailable, context.DeadlineExceeded)
 	for name, c := range map[string]struct {
 		says error
-		lag  observe.JournalLag
+		lag  telemetry.JournalLag
 		want problems.Kind
 	}{
-		"all is well":                               {nil, observe.JournalLag{Appends: 100, Mean: time.Millisecond}, ""},
-		"a password was replaced":                   {refused, observe.JournalLag{}, problems.StoreRefuses},
-		"a write in doubt meets a new password":     {nil, observe.JournalLag{Err: fmt.Errorf("%w: %w", journal.ErrUnknown, refused)}, problems.StoreRefuses},
-		"the server is away":                        {away, observe.JournalLag{Err: away}, problems.StoreAway},
-		"writes fail while questions are answered":  {nil, observe.JournalLag{Appends: 30, Failed: 3, Err: full}, problems.StoreRefuses},
-		"no write is answered":                      {nil, observe.JournalLag{Appends: 3, Failed: 3, Err: late}, problems.StoreAway},
-		"a write hangs":                             {nil, observe.JournalLag{Writing: 1, Oldest: 3 * time.Second}, problems.StoreAway},
-		"writes are slow":                           {nil, observe.JournalLag{Appends: 100, Mean: time.Second}, problems.StoreSlow},
-		"writes queue, but complete":                {nil, observe.JournalLag{Oldest: 5 * time.Second, Appends: 9, Mean: 3 * time.Second, SinceSuccess: 3 * time.Second}, problems.StoreSlow},
-		"some writes time out":                      {nil, observe.JournalLag{Appends: 30, Failed: 3, Err: late}, problems.StoreSlow},
-		"writes stopped completing":                 {nil, observe.JournalLag{Oldest: 3 * time.Second, Appends: 99, SinceSuccess: 3 * time.Second}, problems.StoreAway},
-		"the health check is throttled":             {fmt.Errorf("%w: %w: throttled", journal.ErrUnavailable, journal.ErrSlow), observe.JournalLag{}, problems.StoreSlow},
-		"one write was slow":                        {nil, observe.JournalLag{Appends: 1, Mean: time.Second}, ""},
-		"an answer is an error that nobody expects": {errors.New("broken pipe"), observe.JournalLag{}, problems.StoreAway},
+		"all is well":                               {nil, telemetry.JournalLag{Appends: 100, Mean: time.Millisecond}, ""},
+		"a password was replaced":                   {refused, telemetry.JournalLag{}, problems.StoreRefuses},
+		"a write in doubt meets a new password":     {nil, telemetry.JournalLag{Err: fmt.Errorf("%w: %w", journal.ErrUnknown, refused)}, problems.StoreRefuses},
+		"the server is away":                        {away, telemetry.JournalLag{Err: away}, problems.StoreAway},
+		"writes fail while questions are answered":  {nil, telemetry.JournalLag{Appends: 30, Failed: 3, Err: full}, problems.StoreRefuses},
+		"no write is answered":                      {nil, telemetry.JournalLag{Appends: 3, Failed: 3, Err: late}, problems.StoreAway},
+		"a write hangs":                             {nil, telemetry.JournalLag{Writing: 1, Oldest: 3 * time.Second}, problems.StoreAway},
+		"writes are slow":                           {nil, telemetry.JournalLag{Appends: 100, Mean: time.Second}, problems.StoreSlow},
+		"writes queue, but complete":                {nil, telemetry.JournalLag{Oldest: 5 * time.Second, Appends: 9, Mean: 3 * time.Second, SinceSuccess: 3 * time.Second}, problems.StoreSlow},
+		"some writes time out":                      {nil, telemetry.JournalLag{Appends: 30, Failed: 3, Err: late}, problems.StoreSlow},
+		"writes stopped completing":                 {nil, telemetry.JournalLag{Oldest: 3 * time.Second, Appends: 99, SinceSuccess: 3 * time.Second}, problems.StoreAway},
+		"the health check is throttled":             {fmt.Errorf("%w: %w: throttled", journal.ErrUnavailable, journal.ErrSlow), telemetry.JournalLag{}, problems.StoreSlow},
+		"one write was slow":                        {nil, telemetry.JournalLag{Appends: 1, Mean: time.Second}, ""},
+		"an answer is an error that nobody expects": {errors.New("broken pipe"), telemetry.JournalLag{}, problems.StoreAway},
 	} {
-		w := &Watch{pace: &pace{}, cfg: Config{Journal: memory.New(), Lag: func() observe.JournalLag { return c.lag }, StoreSays: func() error { return c.says }}}
+		w := &Watch{pace: &pace{}, cfg: Config{Journal: memory.New(), Lag: func() telemetry.JournalLag { return c.lag }, StoreSays: func() error { return c.says }}}
 		var got problems.Kind
 		if found := w.checkStore(t.Context(), time.Now()); len(found) > 0 {
 			got = found[0].Kind
@@ -61,7 +61,7 @@ func TestOnlyRejectedClaimIsProblem(t *testing.T) {
 		errors.New("database or disk is full"): 1, context.DeadlineExceeded: 0, journal.ErrUnknown: 0, journal.ErrSlow: 0,
 	} {
 		w := &Watch{pace: &pace{}, cfg: Config{
-			Journal: memory.New(), Lag: func() observe.JournalLag { return observe.JournalLag{} }, StoreSays: func() error { return nil },
+			Journal: memory.New(), Lag: func() telemetry.JournalLag { return telemetry.JournalLag{} }, StoreSays: func() error { return nil },
 			ClaimError: func() error { return fmt.Errorf("%w: %w", journal.ErrUnavailable, cause) },
 		}}
 		if got := w.checkStore(t.Context(), time.Now()); len(got) != want {
@@ -92,8 +92,8 @@ func TestStarvedNodeIgnoresStoreTimeouts(t *testing.T) {
 	} {
 		cfg := Config{
 			Journal: memory.New(),
-			Lag: func() observe.JournalLag {
-				return observe.JournalLag{Window: 10 * time.Second, Appends: 3, Failed: 3, Err: c.write}
+			Lag: func() telemetry.JournalLag {
+				return telemetry.JournalLag{Window: 10 * time.Second, Appends: 3, Failed: 3, Err: c.write}
 			},
 			StoreSays:    func() error { return c.probe },
 			StorePending: func() time.Duration { return c.probeWaits },
@@ -113,7 +113,7 @@ func TestStarvedNodeIgnoresStoreTimeouts(t *testing.T) {
 }
 
 func TestOutageBacklogIsNotSlowStore(t *testing.T) {
-	w := &Watch{pace: &pace{}, cfg: Config{Journal: memory.New(), Lag: func() observe.JournalLag { return observe.JournalLag{Appends: 100, Mean: time.Second} }, StoreSays: func() error { return nil }}}
+	w := &Watch{pace: &pace{}, cfg: Config{Journal: memory.New(), Lag: func() telemetry.JournalLag { return telemetry.JournalLag{Appends: 100, Mean: time.Second} }, StoreSays: func() error { return nil }}}
 	now := time.Now()
 	w.outage.record(now)
 	for after, want := range map[time.Duration]int{time.Second: 0, time.Minute: 1} {

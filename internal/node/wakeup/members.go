@@ -38,8 +38,8 @@ func (r *Relay) ReplacesPolling(entityType string) bool {
 		t, declared := m.Type(entityType)
 		switch {
 		case m.Status == member.Down || m.Status == member.Removed:
-		case m.Types != nil && (!declared || t.Calls):
-		case !r.ps.Wanted(senderPrefix, string(m.ID)):
+		case !declared || t.Calls:
+		case !r.ps.HasSubscribers(senderPrefix, string(m.ID)):
 			return false
 		default:
 			hosted = true

@@ -54,7 +54,7 @@ func topic(entityType string) pubsub.Topic[message] {
 	return pubsub.NewTopic[message](topicPrefix + entityType)
 }
 
-// Relay sends and receives the notifications of one node. It implements persistence.Relay.
+// Relay sends and receives the notifications of one node. It implements bell.Relay.
 type Relay struct {
 	ps      *pubsub.PubSub
 	id      uint64
@@ -103,7 +103,7 @@ func New(ps *pubsub.PubSub, ring func(journal.Slice), recheck func(entityType st
 // Appended schedules a notification for the slice of a stream, if any node follows its type. It
 // does not block.
 func (r *Relay) Appended(s journal.Stream) {
-	if !r.ps.Wanted(topicPrefix, s.Type) {
+	if !r.ps.HasSubscribers(topicPrefix, s.Type) {
 		return
 	}
 	v, ok := r.outboxes.Load(s.Type)

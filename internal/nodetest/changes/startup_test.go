@@ -263,7 +263,7 @@ func TestRenameWithoutRecord(t *testing.T) {
 
 		var refused []string
 		typ, _ := next.Entity.(persistence.Bindable)
-		for id, err := range persistence.Refused(w.Context(), readOnly{w.store, w.T}, typ) {
+		for id, err := range persistence.Unloadable(w.Context(), readOnly{w.store, w.T}, typ) {
 			if err == nil {
 				w.Errorf("Refused: no error for %s", id)
 			}

@@ -71,7 +71,7 @@ func TestHold(t *testing.T) {
 		time.Sleep(2 * time.Hour)
 
 		check(t, archive.Hold(ctx, restored(t, store)))
-		if err := journal.Own(ctx, store, "shop", map[string]int{"payout": 2}); err == nil {
+		if err := journal.RecordOwner(ctx, store, "shop", map[string]int{"payout": 2}); err == nil {
 			t.Error("a release without holds could claim the entity types")
 		}
 		if _, err := archive.Move(ctx, store, memory.New(), archive.MoveOptions{}); !errors.Is(err, mark.ErrHeld) {

@@ -10,6 +10,7 @@ import (
 
 	"go.opentelemetry.io/otel/trace/noop"
 
+	"github.com/holdfast-go/holdfast/internal/telemetry"
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/observe"
 	"github.com/holdfast-go/holdfast/persistence"
@@ -76,7 +77,7 @@ func TestReminderAfterManyErasures(t *testing.T) {
 				if test.sql {
 					tracing, err := observe.NewTracing(noop.NewTracerProvider())
 					check(t, err)
-					store = observe.Journal(openSQLite(t), nil, tracing) // a node wraps its store in the same way
+					store = telemetry.Journal(openSQLite(t), nil, tracing) // a node wraps its store in the same way
 				}
 
 				old, set := newSessions[session](nil, test.durable)

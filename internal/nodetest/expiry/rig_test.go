@@ -144,7 +144,6 @@ func history(t *testing.T, store journal.Streams, entityType, id string) []journ
 type node struct {
 	*shardtest.Node
 
-	bell     *persistence.Bell
 	services *services.Services
 }
 
@@ -156,10 +155,10 @@ func newWorld(tb testing.TB) *shardtest.World {
 }
 
 func join(w *shardtest.World, store journal.Journal, now func() time.Time, types ...persistence.Bindable) *node {
-	n := &node{bell: persistence.NewBell(), services: services.New()}
+	n := &node{services: services.NewWithBell()}
 	var bound []sharding.Entity
 	for _, typ := range types {
-		bound = append(bound, typ.BindStore(store, persistence.BindOptions{Bell: n.bell, Services: n.services, Steady: true, Now: now}))
+		bound = append(bound, typ.BindStore(store, persistence.BindOptions{Services: n.services, Steady: true, Now: now}))
 	}
 	n.Node = w.Start(shardtest.Setup{Entities: bound})
 	return n

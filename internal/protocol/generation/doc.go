@@ -23,7 +23,4 @@
 // sessions until the sessions of the old generation have expired on every clock.
 //
 // The package is pure: it starts no goroutine and reads no clock.
-//
-// Deprecated: Internal to Holdfast. Use holdfast.Config.SplitBrain to configure recovery, and
-// cluster.Claim to refer to the stored claim.
 package generation

@@ -75,8 +75,6 @@ type Situation struct {
 	Leaving bool
 	// Strategy is the split-brain strategy. The default is keep-majority.
 	Strategy sbr.Strategy
-	// AllowLossy lets fewer than half of the voters continue. Row.Lossy has the same effect.
-	AllowLossy bool
 	// Idle means that no leader has renewed the lease on the row since this node lost its
 	// session, and Lapsed that the lease has expired. See [Watch].
 	Idle, Lapsed bool
@@ -229,7 +227,7 @@ func Decide(s Situation) Step {
 		}
 		return s.stepTowardClaim(here, j.Lossy, why)
 	case sbr.Stop, sbr.Continue:
-		if j.Reason.Rule == sbr.RuleOtherQuorum && s.allowsLossy() && s.Idle {
+		if j.Reason.Rule == sbr.RuleOtherQuorum && s.Row.Lossy && s.Idle {
 			return Step{Action: Wait, Leased: true, Reason: why + ", unless the lease on the claim expires first"}
 		}
 	}
@@ -298,13 +296,10 @@ func (s Situation) ownGenerationAnswers() []Answer {
 	return here
 }
 
-// allowsLossy reports whether fewer than half of the voters may continue.
-func (s Situation) allowsLossy() bool { return s.AllowLossy || s.Row.Lossy }
-
 func (s Situation) side(here []member.NodeID) sbr.Side {
 	side := sbr.Side{
-		Voters: IDs(s.Row.Voters), Here: here, Dead: s.Dead, Store: s.Store, AllowLossy: s.allowsLossy(),
-		Abdicated: s.Row.Abdicated, Lapsed: s.Lapsed && s.allowsLossy(),
+		Voters: IDs(s.Row.Voters), Here: here, Dead: s.Dead, Store: s.Store, AllowLossy: s.Row.Lossy,
+		Abdicated: s.Row.Abdicated, Lapsed: s.Lapsed && s.Row.Lossy,
 	}
 	if s.Row.Changing {
 		side.NextVoters = IDs(s.Row.Next)
@@ -348,7 +343,7 @@ func (s Situation) stepTowardClaim(here []Answer, lossy bool, why string) Step {
 	best := freshestOf(here).Log
 	behind := freshest.Log.Term != best.Term || freshest.Log.Index != best.Index // a leaving node has more entries
 	lossy = lossy || behind
-	if freshest.Log.Applied == 0 || (behind && !s.allowsLossy()) {
+	if freshest.Log.Applied == 0 || (behind && !s.Row.Lossy) {
 		step := s.giveUpAfter(s.Patience.Hopeless, "no node here has the table with all commits and stays in the cluster", true)
 		step.Forcing = true
 		return step

@@ -174,15 +174,15 @@ func TestDecideWithoutSession(t *testing.T) {
 		},
 		{
 			name: "a node that has just joined and has no table cannot continue", want: Wait, forcing: true, reason: "no node here has the table",
-			s: Situation{Own: said("d", promised, at(1, 1, 0)), Members: []member.Member{}, Row: row(abc), Dead: []member.NodeID{"a", "b", "c"}, AllowLossy: true},
+			s: Situation{Own: said("d", promised, at(1, 1, 0)), Members: []member.Member{}, Row: lossy(row(abc)), Dead: []member.NodeID{"a", "b", "c"}},
 		},
 		{
 			name: "and does not wait for long", want: GiveUp, forcing: true, reason: "no node here has the table",
-			s: Situation{Own: said("d", promised, at(1, 1, 0)), Members: []member.Member{}, Row: row(abc), Dead: []member.NodeID{"a", "b", "c"}, AllowLossy: true, Hopeless: patience.Hopeless},
+			s: Situation{Own: said("d", promised, at(1, 1, 0)), Members: []member.Member{}, Row: lossy(row(abc)), Dead: []member.NodeID{"a", "b", "c"}, Hopeless: patience.Hopeless},
 		},
 		{
 			name: "two of three are dead and loss is allowed", want: Form, lossy: true, forcing: true,
-			s: Situation{Own: said("a", promised), Members: up(abc), Row: row(abc), Dead: []member.NodeID{"b", "c"}, AllowLossy: true},
+			s: Situation{Own: said("a", promised), Members: up(abc), Row: lossy(row(abc)), Dead: []member.NodeID{"b", "c"}},
 		},
 		{
 			name: "two of three are dead and all members allow loss", want: Form, lossy: true, forcing: true,
@@ -218,7 +218,7 @@ func TestDecideWithoutSession(t *testing.T) {
 		},
 		{
 			name: "the other side abdicated", want: Promise, ask: "a", forcing: true, lossy: false,
-			s: Situation{Own: said("a"), Members: up(abc), AllowLossy: true, Row: Row{Generation: 3, Voters: nodes(abc), Abdicated: true}, Forcing: time.Minute / 6},
+			s: Situation{Own: said("a"), Members: up(abc), Row: Row{Lossy: true, Generation: 3, Voters: nodes(abc), Abdicated: true}, Forcing: time.Minute / 6},
 		},
 		{
 			name: "a strategy that stops all sides", want: Wait,

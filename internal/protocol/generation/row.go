@@ -216,12 +216,6 @@ func (r Row) votersAfterChange() []member.Node {
 	return r.Voters
 }
 
-// Successor is [Row.SuccessorAt] without a clock: the number is one more than the last.
-//
-// Deprecated: use SuccessorAt. After a store was restored from a backup, this returns
-// numbers that were used before.
-func (r Row) Successor(self member.Node) Row { return r.SuccessorAt(self, time.Time{}) }
-
 // SuccessorAt returns the row that a node writes to form the next generation with
 // itself as the first voter. A retry must offer the same row.
 func (r Row) SuccessorAt(self member.Node, now time.Time) Row {

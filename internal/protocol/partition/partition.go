@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/holdfast-go/holdfast/cluster/member"
+	"github.com/holdfast-go/holdfast/internal/encoding/clip"
 	"github.com/holdfast-go/holdfast/sbr"
 )
 
@@ -198,13 +199,7 @@ func formatList(all []string) string {
 }
 
 // truncate shortens input that an error repeats.
-func truncate(s string) string {
-	const most = 80
-	if len(s) <= most {
-		return s
-	}
-	return strings.ToValidUTF8(s[:most], "") + "…"
-}
+func truncate(s string) string { return clip.End(s, 80) }
 
 // String returns the shortest expression that parses to the same partition.
 func (p Partition) String() string {

@@ -85,7 +85,7 @@ func (a *arrival) candidates() *allocation.Board {
 	if len(chosen) == 0 {
 		chosen = others
 	}
-	a.board = allocation.InOrder(a.shards, chosen)
+	a.board = allocation.NewSortedBoard(a.shards, chosen)
 	a.board.Weigh(a.weights.unit, a.weights.load)
 	return a.board
 }

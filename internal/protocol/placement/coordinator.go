@@ -65,8 +65,6 @@ const partShards = 8192
 //
 // All ops of one type are based on the same input, and the limits of p apply to the whole decision. Types that
 // are registered after the first part are left to the next plan.
-//
-// Deprecated: Internal to Holdfast. Use [Plan].
 func (p Policy) PlanInParts(read func(part func(Input))) Decision {
 	pl := planner{policy: p.WithDefaults(), gained: map[member.NodeID]int{}}
 	var types []string
@@ -273,7 +271,7 @@ func (tp *typePlan) makeBoard(candidates []member.Member) {
 			nodes[i].Weight = tp.heldWeight[m.ID]
 		}
 	}
-	tp.nodes, tp.board = nodes, allocation.InOrder(len(tp.rows), nodes) // as the members are
+	tp.nodes, tp.board = nodes, allocation.NewSortedBoard(len(tp.rows), nodes) // as the members are
 	tp.board.Weigh(tp.weights.unit, tp.weights.load)
 }
 

@@ -18,9 +18,6 @@ import (
 func Wanted(members []member.Member, name string, have int) int {
 	want := 0
 	for _, m := range members {
-		if m.Types == nil && m.Status != member.Down {
-			return 0 // its release knows only the number that the type began with
-		}
 		if m.Status != member.Joining && m.Status != member.Up {
 			continue
 		}

@@ -114,16 +114,6 @@ func (b *Book) Revoked(why Cause) []member.NodeID {
 	return out
 }
 
-// End revokes a session without a cause of its own.
-//
-// Deprecated: use Revoke.
-func (b *Book) End(id member.NodeID) { b.Revoke(id, unnamed) }
-
-// Spare takes back every cause.
-//
-// Deprecated: use Restore.
-func (b *Book) Spare(id member.NodeID, now time.Time) { b.Restore(id, b.ending[id], now) }
-
 // Ended reports whether the session of a member has expired since Revoke was called for
 // it.
 func (b *Book) Ended(id member.NodeID, now time.Time) bool {

@@ -23,6 +23,4 @@
 //
 // The package is pure: it starts no goroutine and reads no clock. Its values are not safe for
 // concurrent use.
-//
-// Deprecated: Internal to Holdfast. Use holdfast.Config.Timing to configure sessions.
 package session

@@ -8,7 +8,4 @@
 // owner as down.
 //
 // The package is pure: it starts no goroutine and reads no clock.
-//
-// Deprecated: Internal to Holdfast. Use holdfast.Node.View or the holdfast command to inspect a
-// cluster.
 package table

@@ -1,34 +1,19 @@
 package table
 
 import (
-	"maps"
 	"slices"
 
 	"github.com/holdfast-go/holdfast/cluster/member"
 	"github.com/holdfast-go/holdfast/internal/protocol/placement"
 )
 
-// addTypes adds a new member's unknown types to the table. Members that reported no types are
-// assumed to have the types registered so far.
+// addTypes adds a new member's unknown types to the table.
 func (t *Table) addTypes(d *Delta, known []member.Type) error {
 	news := slices.DeleteFunc(slices.Clone(known), func(k member.Type) bool { return t.Types[k.Name] > 0 })
 	if len(news) == 0 {
 		return nil
 	}
 	t.Retyped = t.Index
-	before := make([]member.Type, 0, len(t.Types))
-	for _, name := range slices.Sorted(maps.Keys(t.Types)) {
-		before = append(before, member.Type{Name: name, Shards: t.Types[name], Role: t.Shards.Role(name)})
-	}
-
-	for _, m := range t.Members() {
-		if m.Types == nil {
-			m.Types = before
-			t.members.put(m)
-			d.Members = append(d.Members, m)
-		}
-	}
-
 	for _, k := range news {
 		if err := t.Shards.Register(k.Name, k.Shards); err != nil {
 			return err

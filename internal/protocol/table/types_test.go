@@ -29,9 +29,7 @@ func TestTableHasTypesOfItsMembers(t *testing.T) {
 			t.Errorf("%s: %v", when, err)
 		}
 	}
-	silent := knowing("first")
-	silent.Types = nil
-	apply(t, tb, Form{Generation: 1, Types: map[string]int{"a": 2}, Member: silent})
+	apply(t, tb, Form{Generation: 1, Types: map[string]int{"a": 2}, Member: knowing("first", a)})
 	apply(t, tb, Join{Member: knowing("second", a)})
 	has("nothing new", "a")
 	if tb.Retyped != 0 {
@@ -41,22 +39,13 @@ func TestTableHasTypesOfItsMembers(t *testing.T) {
 	apply(t, tb, Join{Member: knowing("third", b, c)})
 	has("a member adds two", "a", "b", "c")
 	if m, _ := tb.Member("first"); tb.Retyped != tb.Index || tb.Shards.Role("b") != "back" || m.Knows("b") || !m.Hosts("a", "", 2) {
-		t.Errorf("got types changed at %d, role %q, and the silent member %+v: want %d, back, and that it has what there was", tb.Retyped, tb.Shards.Role("b"), m, tb.Index)
+		t.Errorf("got types changed at %d, role %q, and the first member %+v: want %d, back, and that it has what there was", tb.Retyped, tb.Shards.Role("b"), m, tb.Index)
 	}
 
 	apply(t, tb, SetStatus{ID: "third", Status: member.Down})
 	has("its member is down", "a", "b", "c")
 	apply(t, tb, SetStatus{ID: "third", Status: member.Removed})
 	has("its member is removed", "a")
-	// While a member does not report its types, none is removed.
-	apply(t, tb, Join{Member: knowing("fourth", b)})
-	late := knowing("fifth")
-	late.Types = nil
-	apply(t, tb, Join{Member: late})
-	apply(t, tb, SetStatus{ID: "fourth", Status: member.Removed})
-	has("a silent member may have it", "a", "b")
-	apply(t, tb, SetStatus{ID: "fifth", Status: member.Removed})
-	has("no member has it", "a")
 }
 
 func TestShardCountChangesWhenNoShardIsOwned(t *testing.T) {

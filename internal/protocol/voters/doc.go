@@ -21,7 +21,4 @@
 // voters are removed only when their replacements vote.
 //
 // The package is pure: it starts no goroutine and reads no clock.
-//
-// Deprecated: Internal to Holdfast. Use holdfast.Node.View or the holdfast command to inspect a
-// cluster.
 package voters

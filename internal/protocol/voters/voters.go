@@ -48,7 +48,7 @@ func (r Rule) rank(m *member.Member) int {
 	switch {
 	case r.Role != "" && m.HasRole(r.Role):
 		return 2
-	case r.Hosts && (m.Types == nil || slices.ContainsFunc(m.Types, owns)):
+	case r.Hosts && slices.ContainsFunc(m.Types, owns):
 		return 1
 	}
 	return 0

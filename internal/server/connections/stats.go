@@ -20,7 +20,7 @@ const (
 	Failed      Outcome = "failed"
 )
 
-// An Observer is notified of everything that Stats counts. It is implemented by *observe.Metrics.
+// An Observer is notified of everything that Stats counts. It is implemented by *telemetry.Metrics.
 type Observer interface {
 	SocketMessage(route, outcome string, took time.Duration)
 	SocketClosed(route string, code int)

@@ -5,8 +5,8 @@ package patienttest
 import (
 	"time"
 
+	"github.com/holdfast-go/holdfast/cluster"
 	"github.com/holdfast-go/holdfast/coordinatedshutdown"
-	"github.com/holdfast-go/holdfast/internal/cluster"
 )
 
 // Timing returns timeouts that tolerate stalls of several seconds.

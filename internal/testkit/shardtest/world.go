@@ -303,6 +303,12 @@ func (w *World) Entities(entityType string) int {
 	return sum
 }
 
+// AwaitPledge implements sharding.Cluster. A world moves shards only after a session has ended, so no pledge is needed.
+func (*Node) AwaitPledge() {}
+
+// Overlap implements sharding.Cluster.
+func (*Node) Overlap() time.Duration { return 0 }
+
 // Released implements sharding.Cluster. The shard moves to its intended node, or else to the one with the
 // fewest.
 func (n *Node) Released(_ context.Context, ops []placement.Op) error {

@@ -1,6 +1,3 @@
 // Package turns (for Holdfast's own use) compares implementations in benchmarks. It alternates between
 // them for several rounds of less than a second each, so that background load affects all of them.
-//
-// Deprecated: Internal to Holdfast. Run "make bench" to measure Holdfast, and use [testing.B] for your
-// own benchmarks.
 package turns

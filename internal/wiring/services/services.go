@@ -5,14 +5,15 @@
 package services
 
 import (
+	"context"
 	"net/http"
-	"os"
 
 	"github.com/holdfast-go/holdfast/internal/call/admission"
 	"github.com/holdfast-go/holdfast/internal/call/failures"
 	"github.com/holdfast-go/holdfast/internal/call/once"
 	"github.com/holdfast-go/holdfast/internal/call/tenant"
 	"github.com/holdfast-go/holdfast/internal/call/watch"
+	"github.com/holdfast-go/holdfast/internal/record/bell"
 	"github.com/holdfast-go/holdfast/internal/record/builds"
 	"github.com/holdfast-go/holdfast/internal/record/polling"
 	"github.com/holdfast-go/holdfast/internal/record/shapes"
@@ -31,6 +32,8 @@ type Services struct {
 	Builds *builds.Set
 	// Tenants tracks whether the service has tenants.
 	Tenants *tenant.Presence
+	// Bell wakes projections when an entity stores events. If it is nil, they only poll.
+	Bell *bell.Bell
 	// Pollers poll the journal for idle projections.
 	Pollers *polling.Pollers
 	// Watches notifies watched queries of changes.
@@ -47,6 +50,8 @@ type Services struct {
 	MissedEffects *Counts
 	// Recovery holds the settings that keep entities safe after a restore.
 	Recovery recovery.Settings
+	// InMemory reports whether an entity is in the memory of its owner, without starting it. It is nil in test kits.
+	InMemory func(ctx context.Context, entityType, id string) (bool, error)
 	// Outbound carries the requests of api.Post. Nil selects http.DefaultTransport.
 	Outbound http.RoundTripper
 }
@@ -60,12 +65,11 @@ func New() *Services {
 	}
 }
 
-// FromEnvironment is like New, but reads the retry policy from [once.Variable]. It is for test kits that have no node.
-func FromEnvironment() (*Services, error) {
+// NewWithBell is like New, but the services have a Bell.
+func NewWithBell() *Services {
 	s := New()
-	var err error
-	s.Retries.Live, err = once.ParseLive(os.Getenv(once.Variable))
-	return s, err
+	s.Bell = bell.New()
+	return s
 }
 
 // A Ref is embedded in holdfast.Node, so that package api can get the services without an exported method.

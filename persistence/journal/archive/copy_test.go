@@ -39,7 +39,7 @@ type source struct {
 func newSource(t *testing.T, store archive.Store, entities int) *source {
 	t.Helper()
 	token, err := store.Claim(t.Context(), orders, 1, 1, "node")
-	if err := cmp.Or(err, journal.Own(t.Context(), store, "shop", map[string]int{"order": 1})); err != nil {
+	if err := cmp.Or(err, journal.RecordOwner(t.Context(), store, "shop", map[string]int{"order": 1})); err != nil {
 		t.Fatal(err)
 	}
 	s := &source{store, t, token, map[string]uint64{}}
@@ -251,7 +251,7 @@ func TestMoveMarksSource(t *testing.T) {
 	s, to := newSource(t, memory.New(), 3), memory.New()
 	// Nodes that do not know the mark call Own.
 	starts := func(store journal.Journal) (current, older bool) {
-		return mark.CheckUsable(ctx, store) == nil, journal.Own(ctx, store, "shop", map[string]int{"order": 1}) == nil
+		return mark.CheckUsable(ctx, store) == nil, journal.RecordOwner(ctx, store, "shop", map[string]int{"order": 1}) == nil
 	}
 	want := func(what string, store journal.Journal, usable bool) {
 		t.Helper()

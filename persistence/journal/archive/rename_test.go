@@ -18,7 +18,7 @@ func TestRenamedClusterKeepsItsTypes(t *testing.T) {
 	}
 
 	types := map[string]int{"account": 64, "order": 8}
-	if err := journal.Own(t.Context(), s, "bank", types); err != nil {
+	if err := journal.RecordOwner(t.Context(), s, "bank", types); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := archive.RenameCluster(t.Context(), s, "bnak", "house", archive.Options{}); !errors.Is(err, archive.ErrNoCluster) {
@@ -29,13 +29,13 @@ func TestRenamedClusterKeepsItsTypes(t *testing.T) {
 	if err != nil || !slices.Equal(moved, []string{"account", "order"}) {
 		t.Fatalf("got %q, %v, want both types", moved, err)
 	}
-	if err := journal.Own(t.Context(), s, "bank", types); err == nil {
+	if err := journal.RecordOwner(t.Context(), s, "bank", types); err == nil {
 		t.Error("the old name may still use the types")
 	}
-	if err := journal.Own(t.Context(), s, "bank", map[string]int{"old": 8}); err != nil {
+	if err := journal.RecordOwner(t.Context(), s, "bank", map[string]int{"old": 8}); err != nil {
 		t.Errorf("the old name with another type: %v", err)
 	}
-	if err := journal.Own(t.Context(), s, "house", types); err != nil {
+	if err := journal.RecordOwner(t.Context(), s, "house", types); err != nil {
 		t.Errorf("the new name: %v", err)
 	}
 
@@ -55,10 +55,10 @@ func TestRenameIncludesTypesWithoutOwner(t *testing.T) {
 		t.Fatal(err)
 	}
 	types := map[string]int{"account": 64}
-	if err := journal.Own(t.Context(), s, "bank", types); err == nil {
+	if err := journal.RecordOwner(t.Context(), s, "bank", types); err == nil {
 		t.Error("the old name may still use the type")
 	}
-	if err := journal.Own(t.Context(), s, "house", types); err != nil {
+	if err := journal.RecordOwner(t.Context(), s, "house", types); err != nil {
 		t.Errorf("the new name: %v", err)
 	}
 }
@@ -83,7 +83,7 @@ func TestRenamingLiveClusterRequiresForce(t *testing.T) {
 func TestCopyKeepsOwningCluster(t *testing.T) {
 	from, to := filled(t), memory.New()
 	types := map[string]int{"account": 64}
-	if err := journal.Own(t.Context(), from, "bank", types); err != nil {
+	if err := journal.RecordOwner(t.Context(), from, "bank", types); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := archive.Copy(t.Context(), from, to, archive.Options{}); err != nil {
@@ -92,7 +92,7 @@ func TestCopyKeepsOwningCluster(t *testing.T) {
 	if _, err := archive.Resume(t.Context(), to); err != nil {
 		t.Fatal(err)
 	}
-	if err := journal.Own(t.Context(), to, "staging", types); err == nil {
+	if err := journal.RecordOwner(t.Context(), to, "staging", types); err == nil {
 		t.Error("staging may use production's copy without a word")
 	}
 	if o, err := journal.ReadOwnership(t.Context(), to, "account"); err != nil || o.Cluster != "bank" || o.Shards != 64 {

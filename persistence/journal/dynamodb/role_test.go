@@ -29,7 +29,7 @@ func TestTypeOwnershipNeedsNoScan(t *testing.T) {
 			f.on(withoutScan, nil)
 			s := f.open(t, func(c *Config) { c.NoTail = noTail })
 			own := func(cluster, entityType string) error {
-				return journal.Own(t.Context(), s, cluster, map[string]int{entityType: 1000})
+				return journal.RecordOwner(t.Context(), s, cluster, map[string]int{entityType: 1000})
 			}
 			if err := own("bank", "order"); err != nil {
 				t.Fatalf("an empty table: %v", err)

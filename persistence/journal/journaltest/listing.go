@@ -123,7 +123,7 @@ func checkListClaims(ctx context.Context, t *testing.T, j journal.Journal, l jou
 
 	_, listsRows := journal.As[journal.RowLister](l)
 	if listsRows { // other stores may list all rows as claims
-		if err := journal.Own(ctx, j, "a", map[string]int{"account": 8}); err != nil {
+		if err := journal.RecordOwner(ctx, j, "a", map[string]int{"account": 8}); err != nil {
 			t.Fatal(err)
 		}
 	}

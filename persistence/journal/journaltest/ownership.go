@@ -9,10 +9,10 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
-// ownTypes calls journal.Own and returns the types that were refused.
+// ownTypes calls journal.RecordOwner and returns the types that were refused.
 func ownTypes(t *testing.T, j journal.Journal, cluster string, shards map[string]int) (refused []string) {
 	t.Helper()
-	err := journal.Own(t.Context(), j, cluster, shards)
+	err := journal.RecordOwner(t.Context(), j, cluster, shards)
 	if err == nil {
 		return nil
 	}

@@ -18,8 +18,6 @@
 //
 //  1. Every name that was added more than n/m times has a counter.
 //  2. The true count of a name is between Count - Error and Count.
-//
-// Deprecated: Internal to Holdfast. Use holdfast.Node.Hot to find the most frequently called entities.
 package frequent
 
 // Tests for the statements in the package comment:

@@ -36,7 +36,7 @@ func (r *Record) Tries() (t Tries) {
 	if r.JSON != nil {
 		_ = json.Unmarshal(r.JSON, &t) // only a Step's open record has such a value
 	}
-	if r.Open > 1 { // release 5 has started another attempt, and has copied the value
+	if r.Open > 1 { // Old stored data: release 5 has started another attempt, and has copied the value
 		t.Token = ""
 	}
 	if !t.Queued {
@@ -86,7 +86,7 @@ func (h *History) LastAttempt(place, token string) bool {
 	if id := h.Steps[i].ID; id != "" {
 		return id == token
 	}
-	runs := map[string]int{} // release 6 does not store the token
+	runs := map[string]int{} // Old stored data: release 6 does not store the token
 	CountRuns(runs, h.Steps)
 	return runs[place] == 1
 }

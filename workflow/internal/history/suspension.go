@@ -54,7 +54,7 @@ func (h *History) Awaits() bool {
 			delete(open, h.Steps[i].Place)
 		}
 	}
-	if s := h.Latest(SuspensionPlace); open == nil && s.Place != "" { // release 7 has recorded no marks
+	if s := h.Latest(SuspensionPlace); open == nil && s.Place != "" { // Old stored data: release 7 has recorded no marks
 		return slices.ContainsFunc(s.Suspension().Steps, func(step SuspendedStep) bool { return step.Since == 0 && h.Latest(step.Place).Place == "" })
 	}
 	return len(open) > 0

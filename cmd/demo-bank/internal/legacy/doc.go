@@ -1,5 +1,6 @@
-// Package legacy finishes remittances that were stored before the bank used workflows. It exists for
-// compatibility, and is not an example to follow.
+// Package legacy finishes remittances that were stored before the bank used workflows.
+//
+// Old stored data: that is its only purpose, and it is not an example to follow.
 //
 // Each remittance has two entities with the same ID. The book is durable, and records the request and its
 // progress. The remitter executes the steps:

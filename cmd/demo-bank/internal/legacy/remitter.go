@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/cmd/demo-bank/internal/bank"
+	"github.com/holdfast-go/holdfast/internal/encoding/clip"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
@@ -373,5 +374,5 @@ func sleepOrWake(ctx context.Context, d time.Duration, wake <-chan struct{}) boo
 }
 
 func truncateError(text string) string {
-	return strings.ToValidUTF8(text[:min(len(text), maxError)], "")
+	return clip.Text(text, maxError)
 }

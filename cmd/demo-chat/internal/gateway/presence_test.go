@@ -150,29 +150,3 @@ func TestPresenceAgreesWhateverIsLost(t *testing.T) {
 		}
 	}
 }
-
-func TestBucketLimitsRate(t *testing.T) {
-	now := time.Unix(1000, 0)
-	var b bucket
-	r := Rate{PerSecond: 2, Burst: 3}
-	take := func(n int) (taken int) {
-		for range n {
-			if b.take(r, now) {
-				taken++
-			}
-		}
-		return taken
-	}
-	if got := take(10); got != 3 {
-		t.Errorf("at once: got %d, want the burst of 3", got)
-	}
-
-	now = now.Add(time.Second)
-	if got := take(10); got != 2 {
-		t.Errorf("a second later: got %d, want 2", got)
-	}
-	now = now.Add(time.Hour)
-	if got := take(10); got != 3 {
-		t.Errorf("an hour later: got %d, want 3", got)
-	}
-}

@@ -46,13 +46,13 @@ func (s *socket) dispatch(r protocol.Request, now time.Time) {
 
 // allowRequest charges a request to the rate limits of the socket and the name, and reports whether both permit it.
 func (s *socket) allowRequest(now time.Time) bool {
-	if !s.bucket.take(s.g.cfg.SocketRate, now) {
+	if !s.limiter.AllowN(now, 1) {
 		return false
 	}
 	s.g.mu.Lock()
 	defer s.g.mu.Unlock()
 	p := s.g.people[s.name]
-	return p == nil || p.bucket.take(s.g.cfg.NameRate, now)
+	return p == nil || p.limiter.AllowN(now, 1)
 }
 
 // handleHello handles the first request, which authenticates the client.
@@ -76,7 +76,7 @@ func (s *socket) handleHello(r protocol.Request, now time.Time) {
 	g.mu.Lock()
 	p := g.people[claims.Name]
 	if p == nil {
-		p = &person{}
+		p = &person{limiter: s.g.cfg.NameRate.newLimiter()}
 		g.people[claims.Name] = p
 	}
 	full := p.sockets >= g.cfg.SocketsPerName

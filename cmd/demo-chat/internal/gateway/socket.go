@@ -8,13 +8,14 @@ import (
 	"slices"
 	"sync"
 	"time"
-	"unicode/utf8"
 
 	"github.com/coder/websocket"
+	"golang.org/x/time/rate"
 
 	"github.com/holdfast-go/holdfast/cmd/demo-chat/internal/protocol"
 	"github.com/holdfast-go/holdfast/cmd/demo-chat/internal/token"
 	"github.com/holdfast-go/holdfast/httpapi"
+	"github.com/holdfast-go/holdfast/internal/encoding/clip"
 )
 
 // socket is the connection of a client.
@@ -23,7 +24,7 @@ type socket struct {
 	slot *httpapi.Socket
 
 	// Owned by the reader goroutine.
-	bucket  bucket
+	limiter *rate.Limiter
 	refused int
 
 	// Owned by the worker goroutine.
@@ -58,7 +59,7 @@ type ending struct {
 
 // serve handles a WebSocket request, and blocks until the connection closes.
 func (g *Gateway) serve(w http.ResponseWriter, r *http.Request) {
-	s := &socket{g: g, hubs: map[string]*hub{}, heard: time.Now()}
+	s := &socket{g: g, limiter: g.cfg.SocketRate.newLimiter(), hubs: map[string]*hub{}, heard: time.Now()}
 	slot, err := g.node.Sockets().Add(s.requestReconnect, s.closeNow)
 	if err != nil {
 		w.Header().Set("Connection", "close")
@@ -208,7 +209,7 @@ func (s *socket) clearQueue() {
 func (s *socket) closeAfterQueue(code int, reason string) {
 	const longest = 120 // the reason must fit into a close frame
 	if len(reason) > longest {
-		reason = truncate(reason, longest)
+		reason = clip.Text(reason, longest)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -216,14 +217,6 @@ func (s *socket) closeAfterQueue(code int, reason string) {
 		s.ending = &ending{websocket.StatusCode(code), reason}
 		s.startWriter()
 	}
-}
-
-// truncate truncates text to at most n bytes, at a character boundary.
-func truncate(text string, n int) string {
-	for n > 0 && !utf8.RuneStart(text[n]) {
-		n--
-	}
-	return text[:n]
 }
 
 // startWriter starts the writer goroutine if it is needed and not running. s.mu must be held.

@@ -23,7 +23,4 @@
 // The simulation runs in a testing/synctest bubble, so the store's own timers also follow
 // the simulated time. Run logs its random seed. To repeat a run, set
 // HOLDFAST_TEST_YEARS_SEED to that seed.
-//
-// Deprecated: Internal to Holdfast. Use
-// [github.com/holdfast-go/holdfast/persistence/journal/journaltest] to test a store.
 package yeartest

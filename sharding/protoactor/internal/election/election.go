@@ -13,6 +13,7 @@ import (
 	"github.com/holdfast-go/holdfast/cluster/member"
 	"github.com/holdfast-go/holdfast/internal/protocol/session"
 	"github.com/holdfast-go/holdfast/internal/remote"
+	"github.com/holdfast-go/holdfast/internal/wiring/voting"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
@@ -29,20 +30,10 @@ const (
 
 var extensionID = extensions.NextExtensionID() //nolint:gochecknoglobals // constant
 
-// membership is implemented by the sharding.Cluster of a holdfast.Node.
-type membership interface {
-	SessionValid() bool
-	SessionEnds() time.Time
-	RenewEvery() time.Duration
-	MaxVoters() int
-	View() *member.View
-	Voters() ([]member.NodeID, bool)
-}
-
 // Detector detects elections for one node. It is safe for concurrent use.
 type Detector struct {
-	// cluster is nil if the node's implementation lacks the methods. No election is then detected.
-	cluster   membership
+	// cluster is nil in a test kit, which has no elections.
+	cluster   *voting.Elections
 	transport remote.Transport
 	// validFor is how long the result of a poll is valid. A new leader moves the shards of a silent member after a grace
 	// period, so a node that is cut off during an election must stop its actors sooner.
@@ -62,11 +53,11 @@ func Of(local sharding.Local) *Detector {
 	if d, ok := registered.Get(extensionID).(*Detector); ok {
 		return d
 	}
-	cluster, transport := local.Peers()
+	_, transport := local.Peers()
 	d := &Detector{transport: transport}
 	registered.Register(d)
-	if m, ok := cluster.(membership); ok {
-		d.cluster, d.validFor = m, min(session.Timing{Renew: m.RenewEvery()}.Grace(), maxGrace)*3/4
+	if m := local.Elections(); m != nil {
+		d.cluster, d.validFor = m, min(session.Timing{Renew: m.Renew}.Grace(), maxGrace)*3/4
 		transport.Handle(service, d.reply)
 	}
 	return d
@@ -94,7 +85,7 @@ func (d *Detector) Poll() {
 		return
 	}
 	voters, _ := d.cluster.Voters()
-	witnesses, needed := selectWitnesses(d.cluster.View().Members, voters, d.cluster.MaxVoters())
+	witnesses, needed := selectWitnesses(d.cluster.View().Members, voters, d.cluster.MaxVoters)
 	others := slices.DeleteFunc(witnesses, func(m member.Member) bool { return m.ID == d.transport.Self().ID })
 	needed -= len(witnesses) - len(others)
 

@@ -1,0 +1,3 @@
+package bootstrap
+
+var CompareContactPoints = compareContactPoints

@@ -1,0 +1,2 @@
+// Package telemetry implements package observe: the metrics of a node, and the spans of its calls.
+package telemetry

@@ -1,0 +1,3 @@
+package allocation
+
+var Suitability = suitability

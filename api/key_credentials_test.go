@@ -1,0 +1,227 @@
+package api_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"testing"
+
+	"github.com/holdfast-go/holdfast"
+	"github.com/holdfast-go/holdfast/api"
+	"github.com/holdfast-go/holdfast/holdfasttest"
+	"github.com/holdfast-go/holdfast/persistence"
+	"github.com/holdfast-go/holdfast/sharding"
+)
+
+const repeated = `"request-repeated","retryable":false,"mayHaveRun":true`
+
+// newCounters returns an in-memory type with a method like add.
+func newCounters() (*sharding.Type[tally], sharding.Method[change, tally]) {
+	counters := sharding.NewType[tally]("counter")
+	return counters, sharding.Handle(counters, "add", func(t *tally, q change) (tally, error) {
+		if q.By == 0 {
+			return *t, errZero
+		}
+		t.N += q.By
+		return *t, nil
+	})
+}
+
+// addEachKind adds a route for each way to send a command, and returns their paths without the ID.
+func addEachKind(m *api.Mux, n *holdfast.Node, name string, method sharding.Method[change, tally]) []string {
+	api.Handle(m, "POST /"+name+"/method/{id}", method)
+	api.HandleFunc(m, "POST /"+name+"/function/{id}", method.Ask)
+	api.HandleFunc(m, "POST /"+name+"/node/{id}", func(ctx context.Context, _ sharding.Router, id string, q change) (tally, error) {
+		return method.Ask(ctx, n, id, q)
+	})
+	return []string{"/" + name + "/method/", "/" + name + "/function/", "/" + name + "/node/"}
+}
+
+// If only a middleware identifies users, other credentials get neither the recorded outcome nor a second effect.
+func TestOutcomeRequiresSameCredentials(t *testing.T) {
+	counters, count := newCounters()
+	n := nodeWith(t, nil, tallies, counters)
+	for _, tenant := range []string{"", "acme"} {
+		m := quietMux(n)
+		if tenant != "" {
+			m.Caller = func(*http.Request) (api.Caller, error) { return api.Caller{Tenant: tenant}, nil }
+		}
+
+		for i, path := range append(addEachKind(m, n, "durable", add), addEachKind(m, n, "memory", count)...) {
+			for _, header := range []string{"Authorization", "Cookie", "X-Api-Key", "X-Who"} {
+				url := fmt.Sprint(path, i, header)
+				for key, q := range map[string]request{
+					"accepted": {"POST", url, asJSON, `{"by":1}`, 200, `{"n":1}`},
+					"rejected": {"POST", url, asJSON, `{"by":0}`, 409, `"zero"`},
+				} {
+					refused := request{"POST", url, asJSON, q.body, 409, repeated}
+					q.send(t, m, keyHeader, key, header, "id=anna")
+					refused.send(t, m, keyHeader, key, header, "id=ben")
+					refused.send(t, m, keyHeader, key, header, "id=ben")
+					refused.send(t, m, keyHeader, key)
+					if key == "accepted" || path == "/durable/method/" || path == "/memory/method/" { // ben has also run the function
+						q.send(t, m, keyHeader, key, header, "id=anna")
+					}
+				}
+				request{"POST", url, asJSON, `{"by":1}`, 200, `{"n":2}`}.send(t, m, keyHeader, "next", header, "id=ben")
+			}
+		}
+	}
+}
+
+// Another spelling of the body is the same command, so it must not reveal the reply either.
+func TestOtherSpellingRequiresSameCredentials(t *testing.T) {
+	n := startNode(t)
+	m := quietMux(n)
+	for i, path := range addEachKind(m, n, "durable", add) {
+		url := fmt.Sprint(path, i)
+		request{"POST", url, asJSON, `{"by":1}`, 200, `{"n":1}`}.send(t, m, as("anna", keyHeader, "k")...)
+		if w := record(t.Context(), m, "POST", url, `{"by":1,"why":null}`, keyHeader, "k"); w.Code < 400 {
+			t.Errorf("%s: got %d %s, want an error", url, w.Code, w.Body)
+		}
+	}
+}
+
+// A retry with the same credentials, or without any, gets the first response whatever else has changed.
+func TestRetryWithOtherIncidentalHeaders(t *testing.T) {
+	counters, count := newCounters()
+	n := nodeWith(t, nil, tallies, counters)
+	m := quietMux(n)
+	for i, path := range append(addEachKind(m, n, "durable", add), addEachKind(m, n, "memory", count)...) {
+		for j, cookie := range []string{"", "session=anna; "} {
+			for _, value := range []string{"1", "2"} {
+				header := []string{keyHeader, "k", "Cookie", cookie + "AWSALB=" + value}
+				for _, name := range []string{"X-Attempt", "X-Retry-Count", "X-Forwarded-For", "Accept-Language", "Referer", "X-App-Version"} {
+					header = append(header, name, value)
+				}
+				request{"POST", fmt.Sprint(path, i, "-", j), asJSON, `{"by":1}`, 200, `{"n":1}`}.send(t, m, header...)
+			}
+		}
+	}
+}
+
+// A record without a note may belong to anyone, as may one from before the service had a Caller.
+func TestUnknownSenderIsNotReplayed(t *testing.T) {
+	n := startNode(t)
+	before, after := quietMux(n), quietMux(n)
+	after.Caller = byToken
+	api.Handle(before, "POST /{id}", add)
+	api.Handle(after, "POST /{id}", add)
+	first := func(path string) request { return request{"POST", path, asJSON, `{"by":1}`, 200, `{"n":1}`} }
+	refused := func(path string) request { return request{"POST", path, asJSON, `{"by":1}`, 409, repeated} }
+
+	if _, err := add.Ask(sharding.CommandID(t.Context(), "k"), n, "old", change{By: 1}); err != nil {
+		t.Fatal(err)
+	}
+	refused("/old").send(t, before, as("ben", keyHeader, "k")...)
+	refused("/old").send(t, after, as("ben", keyHeader, "k")...)
+	first("/old").send(t, before, keyHeader, "k")
+
+	first("/new").send(t, before, as("anna", keyHeader, "k")...)
+	refused("/new").send(t, after, as("ben", keyHeader, "k")...)
+	first("/new").send(t, after, as("anna", keyHeader, "k")...)
+}
+
+// A retry with a refreshed token finishes an interrupted function, but does not see what the first attempt has recorded.
+func TestRefreshedTokenResumesFunction(t *testing.T) {
+	n, interrupt := startNode(t), true
+	m := quietMux(n)
+	api.HandleFunc(m, "POST /pay/{id}", func(ctx context.Context, r sharding.Router, id string, _ struct{}) (tally, error) {
+		if _, err := add.Ask(ctx, r, id, change{By: -10}); err != nil || interrupt {
+			return tally{}, errors.Join(err, errors.New("interrupted"))
+		}
+		return add.Ask(ctx, r, "shop", change{By: 10})
+	})
+	api.HandleFunc(m.With(needsToken), "POST /label", func(ctx context.Context, _ sharding.Router, _ string, _ struct{}) (string, error) {
+		return sharding.Record(ctx, "label", func(context.Context) (string, error) {
+			c, _ := ctx.Value(tokenKey{}).(api.Caller)
+			return c.User, nil
+		})
+	})
+
+	request{"POST", "/pay/a", "", "", 500, ""}.send(t, m, as("expired", keyHeader, "k")...)
+	interrupt = false
+	request{"POST", "/pay/a", "", "", 409, repeated}.send(t, m, as("refreshed", keyHeader, "k")...)
+	wantTallies(t, n, map[string]int{"a": -10, "shop": 10})
+
+	request{"POST", "/label", "", "", 200, "anna"}.send(t, m, as("anna", keyHeader, "k")...)
+	request{"POST", "/label", "", "", 409, repeated}.send(t, m, as("ben", keyHeader, "k")...)
+}
+
+// An in-memory entity takes the senders of its commands to its next node.
+func TestSenderMovesWithEntity(t *testing.T) {
+	counters, count := newCounters()
+	holdfasttest.Run(t, holdfasttest.Config{Nodes: 2, Runs: 1, Entities: []sharding.Entity{counters}}, func(c *holdfasttest.Cluster) {
+		send := func(who string, status int, want string) {
+			m := quietMux(c.Node(0))
+			api.Handle(m, "POST /{id}", count)
+			w := record(c.Context(), m, "POST", "/a", `{"by":1}`, as(who, keyHeader, "k")...)
+			if got := w.Body.String(); w.Code != status || (want != "" && got != want) {
+				c.Errorf("%s: got %d %s, want %d %s", who, w.Code, got, status, want)
+			}
+		}
+		send("anna", 200, `{"n":1}`)
+		c.Replace(0)
+		c.Replace(1)
+		send("ben", 409, "")
+		send("anna", 200, `{"n":1}`)
+	})
+}
+
+// Users with the same key stay independent if a function sends its commands through the node.
+func TestCommandsThroughNodeAreScoped(t *testing.T) {
+	n, interrupt := startNode(t), false
+	m := quietMux(n)
+	m.Caller = byToken
+	for kind, send := range map[string]func(context.Context, string, change) error{
+		"ask": func(ctx context.Context, id string, q change) error {
+			_, err := add.Ask(ctx, n, id, q)
+			return err
+		},
+		"tell": func(ctx context.Context, id string, q change) error { return add.Tell(ctx, n, id, q) },
+		"transaction": func(ctx context.Context, id string, q change) error {
+			return persistence.Transact(ctx, n, add.On(id, q, nil), add.On("bank", q, nil))
+		},
+	} {
+		api.HandleFunc(m, "POST /"+kind+"/{id}", func(ctx context.Context, _ sharding.Router, id string, q change) (tally, error) {
+			err := send(ctx, id, q)
+			sum, _ := read.Ask(sharding.Live(ctx), n, id, struct{}{})
+			if interrupt {
+				err = errors.Join(err, errors.New("interrupted"))
+			}
+			return sum, err
+		})
+
+		sum := 0
+		for i, who := range []string{"anna", "ben", "cleo"} {
+			path, body := "/"+kind+"/"+kind, fmt.Sprintf(`{"by":%d}`, 1+i/2)
+			sum += 1 + i/2
+			interrupt = true
+			request{"POST", path, asJSON, body, 500, ""}.send(t, m, as(who, keyHeader, "k")...)
+			interrupt = false
+			request{"POST", path, asJSON, body, 200, fmt.Sprintf(`{"n":%d}`, sum)}.send(t, m, as(who, keyHeader, "k")...)
+		}
+	}
+}
+
+// Release 14 records no note, so its command counts as a request's own only if that request has run before.
+func TestCommandThroughNodeWithoutNote(t *testing.T) {
+	n, interrupt := startNode(t), true
+	m := quietMux(n)
+	m.Caller = byToken
+	api.HandleFunc(m, "POST /{id}", func(ctx context.Context, _ sharding.Router, id string, q change) (tally, error) {
+		if interrupt {
+			_, err := add.Ask(sharding.CommandID(t.Context(), "k"), n, id, q)
+			return tally{}, errors.Join(err, errors.New("interrupted"))
+		}
+		return add.Ask(ctx, n, id, q)
+	})
+
+	request{"POST", "/a", asJSON, `{"by":1}`, 500, ""}.send(t, m, as("anna", keyHeader, "k")...)
+	interrupt = false
+	for range 2 {
+		request{"POST", "/a", asJSON, `{"by":1}`, 409, repeated}.send(t, m, as("ben", keyHeader, "k")...)
+		request{"POST", "/a", asJSON, `{"by":1}`, 200, `{"n":1}`}.send(t, m, as("anna", keyHeader, "k")...)
+	}
+}

@@ -61,19 +61,10 @@ func (p *placement) sendToMemory(id string, deliver deliverFunc) error {
 
 // resolveInherited finds out who has used the key in an entity, and sends the command with the ID of this owner.
 func (c *commands) resolveInherited(ctx context.Context, p *placement, tell bool, deliver deliverFunc) error {
-	record, found, err := p.log.Command(ctx, p.stream(), p.text)
-	if err != nil {
-		return err
-	}
-	text, isAlias := once.NoteOf(record.Reply)
-	other := parseNote(text)
-	if !isAlias {
-		if other, err = p.readNote(ctx, p.noteID()); err != nil {
-			return err
-		}
-	}
-
+	other, isAlias, found, err := p.readKey(ctx)
 	switch {
+	case err != nil:
+		return err
 	case p.note.repeats(other):
 		return errRepeated()
 	case isAlias:

@@ -309,7 +309,7 @@ func TestStillPendingReminderWritesNothing(t *testing.T) {
 			return nil, errors.New("unused")
 		})
 		_, err := set.Ask(t.Context(), newNode(t, "node-1", many, memory.New(), 1), "a", state)
-		if (err != nil) != (state > 10_000) {
+		if (err != nil) != (state > 10_000) || (err != nil && sharding.MayHaveRun(err)) {
 			t.Errorf("%s: got %v", name, err)
 		}
 	}

@@ -135,6 +135,9 @@ func (e *InvalidError) Error() string {
 	return fmt.Sprintf("journal: %s %s", e.Field, e.Reason)
 }
 
+// eventCount is the TooLargeError.What whose Size and Limit count events instead of bytes.
+const eventCount = "number of events"
+
 // TooLargeError is returned if an event, snapshot or ID exceeds its limit. Nothing was
 // written.
 type TooLargeError struct {
@@ -144,5 +147,8 @@ type TooLargeError struct {
 
 // Error implements error.
 func (e *TooLargeError) Error() string {
+	if e.What == eventCount {
+		return fmt.Sprintf("journal: an append of %d events is over the limit of %d: split it", e.Size, e.Limit)
+	}
 	return fmt.Sprintf("journal: %s of %d bytes is over the limit of %d: split it or store a reference", e.What, e.Size, e.Limit)
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"net/url"
+	"slices"
 	"time"
 
 	"github.com/holdfast-go/holdfast/internal/cli"
@@ -57,12 +58,18 @@ func (c *inspectCmd) listChanged(e *environment, s open.Store) error {
 			return err
 		}
 
+		page.Streams = slices.DeleteFunc(page.Streams, func(st journal.Stream) bool { return c.Type != "" && st.Type != c.Type })
+		streams += len(page.Streams)
+		results, err := period.Period(c.Period).CheckMany(e.ctx, s, page.Streams)
+		if err != nil {
+			return err
+		}
+
 		for _, st := range page.Streams {
-			if c.Type != "" && st.Type != c.Type {
-				continue
+			result, known := results[st]
+			if !known {
+				result, err = changedIn(e, s, st, period.Period(c.Period))
 			}
-			streams++
-			result, err := changedIn(e, s, st, period.Period(c.Period))
 			if err == nil && result != period.Unchanged {
 				found++
 				err = c.printChanged(e, changedEntity{st.Type, st.ID, result == period.Uncertain})

@@ -23,6 +23,8 @@ func (p Period) IsZero() bool { return p.Since.IsZero() && p.Until.IsZero() }
 
 func (p Period) endsBefore(t time.Time) bool { return !p.Until.IsZero() && p.Until.Before(t) }
 
+func (p Period) contains(t time.Time) bool { return !t.Before(p.Since) && !p.endsBefore(t) }
+
 // Result is the result of [Period.Check].
 type Result int
 
@@ -51,14 +53,11 @@ func (p Period) check(ctx context.Context, store journal.Streams, st journal.Str
 		if err != nil {
 			return result, err
 		}
-		if page.Forgotten > after && (len(page.Events) == 0 || p.endsBefore(page.Events[0].Time)) {
-			result = Uncertain
+		if found := p.checkPage(&page, after); found != Unchanged {
+			result = found
 		}
-
-		for _, e := range page.Events {
-			if !e.Time.Before(p.Since) && !p.endsBefore(e.Time) {
-				return Changed, nil
-			}
+		if result == Changed {
+			return result, nil
 		}
 
 		if !page.More || len(page.Events) == 0 {
@@ -77,6 +76,19 @@ func (p Period) check(ctx context.Context, store journal.Streams, st journal.Str
 			return result, err
 		}
 	}
+}
+
+// checkPage is Check for the events that follow after.
+func (p Period) checkPage(page *journal.Page, after uint64) Result {
+	for i := range page.Events {
+		if p.contains(page.Events[i].Time) {
+			return Changed
+		}
+	}
+	if page.Forgotten > after && (len(page.Events) == 0 || p.endsBefore(page.Events[0].Time)) {
+		return Uncertain
+	}
+	return Unchanged
 }
 
 // skipEarlier advances a position over events that are well before the period, in logarithmic time.

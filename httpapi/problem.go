@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"strconv"
 	"time"
@@ -43,9 +44,15 @@ func (p *Problem) Error() string {
 	return text
 }
 
+// maxField limits the characters of Problem.Field in a response.
+const maxField = 1000
+
 func (p Problem) withDefaults() Problem {
 	if p.Status < 400 || p.Status > 599 {
 		p.Status = http.StatusInternalServerError
+	}
+	if len(p.Field) > maxField { // the client has chosen the name
+		p.Field = fmt.Sprintf("%.*s", maxField, p.Field)
 	}
 	if p.Type == "" {
 		p.Type = "about:blank"

@@ -35,10 +35,10 @@ type calendar struct {
 func parse(expression, zone string) (c calendar, err error) {
 	var zoneErr error
 	if c.zone, err = time.LoadLocation(zone); err != nil || zone == "" || zone == "Local" {
-		zoneErr = fmt.Errorf(`the time zone must be "UTC" or an IANA name such as "Europe/Berlin"; got %q`, zone)
+		zoneErr = fmt.Errorf(`the time zone must be "UTC" or an IANA name such as "Europe/Berlin"; got %.200q`, zone)
 	}
 	if c.spec, err = parseExpression(strings.TrimSpace(expression)); err != nil {
-		err = fmt.Errorf("cron expression %q: %w", expression, err)
+		err = fmt.Errorf("cron expression %.200q: %w", expression, err)
 	}
 	return c, errors.Join(err, zoneErr)
 }
@@ -58,7 +58,7 @@ func parseExpression(expression string) (*cron.SpecSchedule, error) {
 
 	parsed, err := parser.Parse(strings.Join(fields, " "))
 	if err != nil {
-		return nil, fmt.Errorf("%w (the fields are minute, hour, day of month, month and day of week)", err)
+		return nil, fmt.Errorf("%.300w (the fields are minute, hour, day of month, month and day of week)", err)
 	}
 	spec, ok := parsed.(*cron.SpecSchedule)
 	if !ok {

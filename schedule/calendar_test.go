@@ -53,6 +53,13 @@ func TestNext(t *testing.T) {
 	}
 }
 
+func TestErrorOmitsLongExpression(t *testing.T) {
+	long := strings.Repeat("x", 100_000)
+	if err := New("job", long+" * * * *", long, nothing).Definition().Err; err == nil || len(err.Error()) > 2000 {
+		t.Errorf("got %.3000v, want a short error", err)
+	}
+}
+
 func TestInvalidSchedule(t *testing.T) {
 	for want, s := range map[string]*Schedule{
 		"the fields are minute": New("job", "0 0 3 * * *", "UTC", nothing),

@@ -39,7 +39,7 @@ type workflowsSignalCmd struct {
 
 	Signal    string `arg:"" help:"Name of the signal."`
 	Value     string `arg:"" help:"The value as JSON."`
-	Force     bool   `help:"Queue the signal even if the workflow is not waiting for it. A value of the wrong type then blocks the workflow."`
+	Force     bool   `help:"Queue the signal even if the workflow is not waiting for it, or the check cannot run. A value of the wrong type then blocks the workflow."`
 	CommandID string `name:"command-id" placeholder:"ID" help:"Command ID. Reuse it to retry safely. Default: a new one."`
 
 	remedy `embed:""`

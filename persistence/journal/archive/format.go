@@ -25,6 +25,10 @@ const Format = 1
 // maxLine is more than the length of a line with the largest snapshot, in base64.
 const maxLine = 16 << 20
 
+// maxCommas limits the values of a line, which need much more memory than their text. An exported batch has half as many
+// even if the types of its events consist of commas.
+const maxCommas = 1 << 18
+
 // line is one line of an archive. Exactly one field is set.
 type line struct {
 	Header *Header `json:"header,omitempty"`
@@ -206,10 +210,14 @@ func (r *reader) next() (line, error) {
 		return l, err
 	}
 
+	if bytes.Count(text, []byte{','}) > maxCommas {
+		return l, r.malformedError("it has too many values: a batch should have at most %d events", journal.MaxEvents)
+	}
+
 	dec := json.NewDecoder(bytes.NewReader(text))
 	dec.DisallowUnknownFields()
 	if err := dec.Decode(&l); err != nil {
-		return l, r.malformedError("%w", err)
+		return l, r.malformedError("%.300w", err) // it may quote a whole field
 	}
 	if _, err := dec.Token(); !errors.Is(err, io.EOF) {
 		return l, r.malformedError("there is more than one value")

@@ -149,16 +149,16 @@ func (m *importer) importBatch(ctx context.Context, in *reader, b *batch) error 
 		m.beginStream(st, 0, b.Forgotten)
 		m.footer.Streams++
 	} else if b.Forgotten != 0 {
-		return in.malformedError("stream %s/%s: only its first batch may specify forgotten events", b.Type, b.ID)
+		return in.malformedError("stream %.200s/%.600s: only its first batch may specify forgotten events", b.Type, b.ID)
 	}
 
 	switch {
 	case b.After < m.at, b.After > max(m.at, m.forgotten), len(b.Events) > 0 && b.After < m.forgotten:
-		return in.malformedError("stream %s/%s: a batch after event %d follows event %d", b.Type, b.ID, b.After, m.at)
+		return in.malformedError("stream %.200s/%.600s: a batch after event %d follows event %d", b.Type, b.ID, b.After, m.at)
 	case (len(b.Events) > 0 || b.Command != nil) && b.Time.IsZero():
-		return in.malformedError("stream %s/%s: the batch after event %d has no time", b.Type, b.ID, b.After)
+		return in.malformedError("stream %.200s/%.600s: the batch after event %d has no time", b.Type, b.ID, b.After)
 	case b.Command != nil && len(b.Command.Hash) != 16:
-		return in.malformedError("stream %s/%s: the hash of command %q has %d bytes, not 16", b.Type, b.ID, b.Command.ID, len(b.Command.Hash))
+		return in.malformedError("stream %.200s/%.600s: the hash of command %.300q has %d bytes, not 16", b.Type, b.ID, b.Command.ID, len(b.Command.Hash))
 	}
 	m.footer.Batches++
 	return m.writeContents(ctx, b)

@@ -23,6 +23,8 @@ const (
 	arbiterRequests = 8
 	// bulkTimeout limits how long one request of a tool is retried while the table throttles it.
 	bulkTimeout = 15 * time.Minute
+	// bulkTimeoutUnanswered applies instead if the request gets no response, which may also mean a wrong endpoint.
+	bulkTimeoutUnanswered = 2 * time.Minute
 )
 
 // forArbiter is the context key that marks requests for claim rows, so that they do not wait for other requests.
@@ -36,7 +38,9 @@ type failure struct {
 	condition bool
 	// throttled: the table was throttling requests when Config.Patience expired.
 	throttled bool
-	err       error
+	// timedOut: the last attempt had got no response when Config.Patience expired.
+	timedOut bool
+	err      error
 }
 
 // writeError returns the error for a caller that has written.
@@ -52,7 +56,8 @@ func (f *failure) readError() error { return unavailableError(f.err) }
 
 // call sends a request and retries it until it runs or is refused, or until ctx or Config.Patience ends.
 // Every request of the store can be sent twice. It is a read, or a write whose condition fails after it has
-// run; the writer then recognises its own item. For a ctx from bulk.Patient, throttling extends the patience.
+// run; the writer then recognises its own item. For a ctx from bulk.Patient, throttling and timeouts extend
+// the patience.
 func call[I, O any](ctx context.Context, s *Store, action string, in I, send func(context.Context, I, ...func(*sdk.Options)) (O, error)) (O, *failure) {
 	for began, maybeRan := time.Now(), false; ; {
 		out, f := callWithTimeout(ctx, s, action, in, send)
@@ -60,7 +65,9 @@ func call[I, O any](ctx context.Context, s *Store, action string, in I, send fun
 			return out, nil
 		}
 		f.maybeRan = f.maybeRan || maybeRan
-		if !f.throttled || !bulk.IsPatient(ctx) || ctx.Err() != nil || time.Since(began) > bulkTimeout {
+		took := time.Since(began)
+		mayRetry := (f.throttled && took <= bulkTimeout) || (f.timedOut && took <= bulkTimeoutUnanswered)
+		if !mayRetry || !bulk.IsPatient(ctx) || ctx.Err() != nil {
 			return out, f
 		}
 		maybeRan = f.maybeRan
@@ -126,6 +133,7 @@ func callWithTimeout[I, O any](ctx context.Context, s *Store, action string, in 
 
 		if !wait.Sleep(patience, retry.Next()) {
 			f.throttled = s.throttled.Load() > throttledBefore // it may have waited for its slot until now
+			f.timedOut = classify(err) == unanswered && errors.Is(err, context.DeadlineExceeded)
 			f.err = withRemedy(action, s.cfg.Table, errors.Join(slow, err, contextError(patience)))
 			return none, f
 		}

@@ -1,6 +1,7 @@
 package httpfile
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -181,7 +182,8 @@ func joinExpectation(first string, following []string) (string, error) {
 		return first, nil
 	}
 
-	parts := []string{first}
+	// ends has the length of all after each part.
+	parts, all, ends := []string{first}, []byte(text), []int{len(text)}
 	isContinued := false
 	for _, raw := range following {
 		next := strings.TrimSpace(raw)
@@ -190,12 +192,17 @@ func joinExpectation(first string, following []string) (string, error) {
 		}
 
 		next = trimComment(next)
-		parts = append(parts, next)
-		text += " " + placeholder.ReplaceAllString(next, "1")
-		if json.Valid([]byte(text)) {
-			return strings.Join(parts, " "), nil
-		}
+		all = append(append(all, ' '), placeholder.ReplaceAllString(next, "1")...)
+		parts, ends = append(parts, next), append(ends, len(all))
 		isContinued = isContinued || jsonLine.MatchString(next)
+	}
+
+	// The value must end with a line. Any further lines are ordinary comments.
+	if dec := json.NewDecoder(bytes.NewReader(all)); dec.Decode(new(json.RawMessage)) == nil {
+		last, _ := slices.BinarySearch(ends, int(dec.InputOffset()))
+		if json.Valid(all[:ends[last]]) {
+			return strings.Join(parts[:last+1], " "), nil
+		}
 	}
 
 	if isContinued {

@@ -107,6 +107,18 @@ func TestAcceptedSyntax(t *testing.T) {
 	}
 }
 
+// Validating the JSON after each line would take minutes.
+func TestLongExpectation(t *testing.T) {
+	const lines = 50_000
+	f, err := Parse([]byte("# @expect [\n"+strings.Repeat("# {},\n", lines)+"# {}]\n# a comment\nGET /a"), getenv)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, err := buildLast(f, "{}"); strings.Count(got, "{}") != lines+1 || !strings.HasSuffix(got, "]") {
+		t.Errorf("got %.100q and %v, want the whole list", got, err)
+	}
+}
+
 func TestRejectedSyntax(t *testing.T) {
 	for _, c := range rejected {
 		if _, err := Parse([]byte(c[0]), getenv); err == nil || !strings.Contains(err.Error(), c[1]) {

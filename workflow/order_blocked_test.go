@@ -84,6 +84,13 @@ func TestSlowBranchKeepsItsWork(t *testing.T) {
 			}
 		}
 	}
+	timer := func(d time.Duration) func(bool) {
+		return func(replaying bool) {
+			if replaying {
+				<-time.After(d)
+			}
+		}
+	}
 	for name, tt := range map[string]struct {
 		pool    *payoutPool
 		blocked bool
@@ -92,11 +99,8 @@ func TestSlowBranchKeepsItsWork(t *testing.T) {
 		"original run":               {pool: &payoutPool{delay: sleep(false, 2*time.Second)}},
 		"replay with a blocked peer": {pool: &payoutPool{delay: sleep(true, 2*time.Second), idler: true}},
 		"beyond the limit":           {pool: &payoutPool{delay: sleep(true, 100*time.Second)}, blocked: true},
-		"timer in the replay": {pool: &payoutPool{delay: func(replaying bool) {
-			if replaying {
-				<-time.After(2 * time.Second)
-			}
-		}}},
+		"timer in the replay":        {pool: &payoutPool{delay: timer(30 * time.Second)}},
+		"timer beyond the limit":     {pool: &payoutPool{delay: timer(100 * time.Second)}, blocked: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := tt.pool

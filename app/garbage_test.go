@@ -74,6 +74,26 @@ func TestCollectorWithGrowingHeap(t *testing.T) {
 	runtime.KeepAlive(large)
 }
 
+// A burst raises the percentage before the first tick.
+func TestCollectorAtStartOfBurst(t *testing.T) {
+	previous := debug.SetGCPercent(littlePercent)
+	initial, done := readHeap(), make(chan struct{})
+	go func() {
+		defer close(done)
+		paceCollector(t.Context(), initial, nil)
+	}()
+	t.Cleanup(func() {
+		<-done
+		debug.SetGCPercent(previous)
+	})
+
+	waittest.Until(t, "the percentage rises", func() bool {
+		runtime.KeepAlive(make([]byte, maxAllowance))
+		runtime.GC()
+		return readHeap().percent > littlePercent
+	})
+}
+
 // A program suspends the collector, and then restores a percentage that was raised only temporarily.
 func TestCollectorAfterSuspension(t *testing.T) {
 	previous := debug.SetGCPercent(littlePercent)

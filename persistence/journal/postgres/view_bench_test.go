@@ -6,6 +6,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -17,11 +18,13 @@ import (
 	"github.com/holdfast-go/holdfast/sharding/daemon"
 )
 
-// BenchmarkNewView builds views of 20,000 events of 2,000 accounts, with one statement for each event, and with one for
-// all events of a transaction. The target is 3 x as many.
+// BenchmarkNewView builds a view with a row for each of 50,000 events of 5,000 accounts, with Handle and with HandleAll.
+// It compares them with one INSERT that copies the same rows from the journal's table. The target for Handle is 5 times
+// as long.
 func BenchmarkNewView(b *testing.B) {
-	const events, accounts = 20_000, 2_000
-	s := open(b, postgres.Config{Schema: freshSchema(b)})
+	const events, accounts = 50_000, 5_000
+	schema := freshSchema(b)
+	s := open(b, postgres.Config{Schema: schema})
 	defer s.Close() //nolint:errcheck // nothing is asked of it any more
 	db := viewDB(b)
 	typ := persistence.NewType("account", func(sum int, e credited) int { return sum + e.Amount })
@@ -45,11 +48,12 @@ func BenchmarkNewView(b *testing.B) {
 		}
 	}
 
+	tables := []string{"DROP TABLE IF EXISTS line", "CREATE TABLE line (account TEXT, seq BIGINT, amount BIGINT, PRIMARY KEY (account, seq))"}
 	version := 0
 	build := func(c projection.Config[credited, *sql.Tx]) time.Duration {
 		version++
-		c.Name, c.Version, c.Source, c.View = "totals", version, typ, projection.PostgreSQL(db)
-		c.Schema = []string{"DROP TABLE IF EXISTS total", "CREATE TABLE total (account TEXT PRIMARY KEY, sum BIGINT NOT NULL)"}
+		c.Name, c.Version, c.Source, c.View = "lines", version, typ, projection.PostgreSQL(db)
+		c.Schema = tables
 		bound, err := projection.New(c).Bind(s, persistence.BindOptions{})
 		if err != nil {
 			b.Fatal(err)
@@ -70,30 +74,44 @@ func BenchmarkNewView(b *testing.B) {
 		}
 
 		var sum int
-		if err := db.QueryRowContext(b.Context(), `SELECT sum(sum) FROM total`).Scan(&sum); err != nil || sum != events {
+		if err := db.QueryRowContext(b.Context(), `SELECT sum(amount) FROM line`).Scan(&sum); err != nil || sum != events {
 			b.Fatalf("got a sum of %d, %v, want %d", sum, err, events)
 		}
 		return took
 	}
-	var one, all time.Duration
+	insert := func() time.Duration {
+		if _, err := db.ExecContext(b.Context(), strings.Join(tables, ";")); err != nil {
+			b.Fatal(err)
+		}
+
+		began := time.Now()
+		_, err := db.ExecContext(b.Context(),
+			"INSERT INTO line SELECT pid, seq, (convert_from(payload, 'UTF8')::json ->> 'Amount')::int8 FROM "+quoted(schema, "events"))
+		if err != nil {
+			b.Fatal(err)
+		}
+		return time.Since(began)
+	}
+
+	var inserts, one, all time.Duration
 	for b.Loop() {
-		one += build(projection.Config[credited, *sql.Tx]{Handle: func(ctx context.Context, tx *sql.Tx, e projection.Envelope[credited]) error {
-			_, err := tx.ExecContext(ctx, `INSERT INTO total VALUES ($1, $2) ON CONFLICT (account) DO UPDATE SET sum = total.sum + excluded.sum`, e.Entity, e.Event.Amount)
+		inserts += insert()
+		one += build(projection.Config[credited, *sql.Tx]{Handle: func(ctx context.Context, tx *sql.Tx, e lineEvent) error {
+			_, err := tx.ExecContext(ctx, `INSERT INTO line VALUES ($1, $2, $3)`, e.Entity, e.Seq, e.Event.Amount)
 			return err
 		}})
-		all += build(projection.Config[credited, *sql.Tx]{HandleAll: func(ctx context.Context, tx *sql.Tx, events []projection.Envelope[credited]) error {
-			accounts, amounts := make([]string, len(events)), make([]int, len(events))
+		all += build(projection.Config[credited, *sql.Tx]{HandleAll: func(ctx context.Context, tx *sql.Tx, events []lineEvent) error {
+			accounts, seqs, amounts := make([]string, len(events)), make([]uint64, len(events)), make([]int, len(events))
 			for i, e := range events {
-				accounts[i], amounts[i] = e.Entity, e.Event.Amount
+				accounts[i], seqs[i], amounts[i] = e.Entity, e.Seq, e.Event.Amount
 			}
-			_, err := tx.ExecContext(ctx, `INSERT INTO total SELECT account, sum(amount) FROM unnest($1::text[], $2::bigint[]) AS e(account, amount) GROUP BY account
-				ON CONFLICT (account) DO UPDATE SET sum = total.sum + excluded.sum`, accounts, amounts)
+			_, err := tx.ExecContext(ctx, `INSERT INTO line SELECT * FROM unnest($1::text[], $2::int8[], $3::int8[])`, accounts, seqs, amounts)
 			return err
 		}})
 	}
 
 	b.ReportMetric(float64(one.Microseconds())/float64(b.N*events), "µs/event")
-	b.ReportMetric(float64(all.Microseconds())/float64(b.N*events), "µs/event-together")
-	b.ReportMetric(one.Seconds()/all.Seconds(), "together-by-one")
+	b.ReportMetric(one.Seconds()/inserts.Seconds(), "Handle-by-INSERT")
+	b.ReportMetric(all.Seconds()/inserts.Seconds(), "HandleAll-by-INSERT")
 	b.ReportMetric(0, "ns/op")
 }

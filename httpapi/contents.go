@@ -22,15 +22,40 @@ import (
 // these operations only to authorized clients. If a method returns a [*Problem], the
 // server sends that Problem to the client.
 type Entities interface {
-	// List returns the IDs of up to limit stored entities. To get the next page, pass the
-	// previous page's [EntityPage.Next] as after.
-	List(ctx context.Context, entityType, prefix, after string, limit int) (EntityPage, error)
+	// List returns the IDs of up to q.Limit stored entities.
+	List(ctx context.Context, q EntityQuery) (EntityPage, error)
 	// Show returns an entity's state, without starting the entity.
 	Show(ctx context.Context, entityType, id string) (Entity, error)
-	// History returns up to limit events whose sequence numbers are greater than after.
-	History(ctx context.Context, entityType, id string, after uint64, limit int) (EntityHistory, error)
+	// History returns up to q.Limit events, and the rejections between them.
+	History(ctx context.Context, q EntityQuery) (EntityHistory, error)
 	// Call calls a method. It uses decode to convert c.Request to the method's request type.
 	Call(ctx context.Context, c EntityCall, decode func(reflect.Type) (any, error)) (EntityReply, error)
+	// Preview returns what Call would store, without any effect.
+	Preview(ctx context.Context, c EntityCall, decode func(reflect.Type) (any, error)) (EntityPreview, error)
+}
+
+// EntityQuery selects entities, or a part of one entity's history.
+type EntityQuery struct {
+	Type string
+	// ID is the full ID for a history. For a list, it is optional and lacks the tenant's prefix.
+	ID    string
+	Limit int
+	// Since and Until are the inclusive limits of a period. A zero time leaves that side open.
+	Since, Until time.Time
+
+	// Prefix restricts a list to the IDs that start with it.
+	Prefix string
+	// Sent restricts a list to the workflow that has sent the command with this ID.
+	Sent string
+	// Cursor is the [EntityPage.Next] of the previous page of a list.
+	Cursor string
+
+	// After restricts a history to the events with higher numbers.
+	After uint64
+	// Newest selects the last events of a history instead of the first.
+	Newest bool
+	// State requests the state at Until.
+	State bool
 }
 
 // EntityPage is one page of entity IDs.
@@ -89,8 +114,31 @@ type EntityHistory struct {
 	// Deleted is nonzero if some of the requested events have been deleted from the
 	// journal. It is then the sequence number of the last of those events.
 	Deleted uint64 `json:"deleted"`
-	// More reports whether later events exist.
+	// More reports whether the requested period has later events.
 	More bool `json:"more"`
+	// Earlier reports whether the requested period has events before this page.
+	Earlier bool `json:"earlier"`
+	// Rejections lists the recorded rejections between and after the events, oldest first.
+	Rejections []EntityRejection `json:"rejections"`
+	// Incomplete is set if keys or rejections are missing because there are too many, or because the store cannot list them.
+	Incomplete bool `json:"incomplete"`
+	// RetentionMs is how long the store keeps keys and rejections, or 0 if that is unknown.
+	RetentionMs int64 `json:"retentionMs"`
+	// State is the state at the end of the period, if it was requested.
+	State *EntityValue `json:"state,omitempty"`
+}
+
+// EntityRejection is the recorded rejection of a command.
+type EntityRejection struct {
+	// After is the number of the entity's last event at that time.
+	After uint64    `json:"after"`
+	Time  time.Time `json:"time"`
+	// Key is the command's ID or idempotency key.
+	Key  string `json:"key"`
+	Code string `json:"code"`
+	Text string `json:"text"`
+	// By is the type and ID of another entity that has rejected the transaction, or "".
+	By string `json:"by,omitempty"`
 }
 
 // EntityEvent is a stored event.
@@ -100,9 +148,12 @@ type EntityEvent struct {
 	Name    string      `json:"name"`
 	Version uint16      `json:"version"`
 	Data    EntityValue `json:"data"`
+	// Key is the ID or idempotency key of the event's command, while the store keeps it.
+	Key string `json:"key,omitempty"`
 }
 
-// EntityCall is the request body of POST /cluster/entity/calls.
+// EntityCall is the request body of POST /cluster/entity/calls and /cluster/entity/previews. A preview
+// ignores CommandID and Reason.
 type EntityCall struct {
 	Type   string `json:"type"`
 	ID     string `json:"id"`
@@ -121,6 +172,13 @@ type EntityReply struct {
 	Reply     EntityValue `json:"reply"`
 }
 
+// EntityPreview is the result that an [EntityCall] would have.
+type EntityPreview struct {
+	Events []EntityEvent `json:"events"`
+	State  EntityValue   `json:"state"`
+	Reply  EntityValue   `json:"reply"`
+}
+
 const (
 	defaultEntityPage = 100
 	maxEntityPage     = 1000
@@ -134,25 +192,27 @@ const (
 // because clients rewrite path segments such as "..", and because paths appear in logs.
 func (s *service) contentRoutes() []route {
 	return []route{
-		{"GET", "/cluster/entities", s.readContents(s.listEntities, "type", "prefix", "after", "limit", "since", "until"), true},
+		{"GET", "/cluster/entities", s.readContents(s.listEntities, "type", "prefix", "after", "limit", "since", "until", "id", "sent"), true},
 		{"GET", "/cluster/entity", s.readContents(s.showEntity, "type", "id"), true},
-		{"GET", "/cluster/entity/history", s.readContents(s.entityHistory, "type", "id", "after", "limit"), true},
+		{"GET", "/cluster/entity/history", s.readContents(s.entityHistory, "type", "id", "after", "limit", "since", "until", "newest", "state"), true},
 		{"POST", "/cluster/entity/calls", s.handleEntityCall, true},
+		{"POST", "/cluster/entity/previews", s.handleEntityPreview, true},
 	}
 }
 
-// readContents returns a handler that validates the query and responds with the result of read.
+// readContents returns a handler that validates the query and responds with the result of read. The parameter
+// "type" is required, and so is an "id" that directly follows it.
 func (s *service) readContents(read func(context.Context, url.Values) (any, error), parameters ...string) func(http.ResponseWriter, *http.Request) error {
 	return func(w http.ResponseWriter, r *http.Request) error {
 		query, err := strictQuery(r, parameters...)
 		if err != nil {
 			return err
 		}
-		for _, name := range parameters {
+		for i, name := range parameters {
 			switch {
 			case len(query[name]) > 1:
 				return badParameter(name, name+" must be set only once")
-			case query.Get(name) == "" && (name == "type" || name == "id"):
+			case query.Get(name) == "" && (name == "type" || (name == "id" && i == 1)):
 				return badParameter(name, name+" is required")
 			}
 		}
@@ -171,34 +231,28 @@ func (s *service) readContents(read func(context.Context, url.Values) (any, erro
 	}
 }
 
-func (s *service) listEntities(ctx context.Context, q url.Values) (any, error) {
-	limit, err := pageLimit(q)
+// entityQuery parses the parameters that lists and histories share.
+func entityQuery(values url.Values) (EntityQuery, error) {
+	limit, limitErr := pageLimit(values)
+	since, sinceErr := timeParameter(values, "since")
+	until, untilErr := timeParameter(values, "until")
+	err := cmp.Or(limitErr, sinceErr, untilErr)
+	if err == nil && values.Has("until") && until.Before(since) {
+		err = badParameter("until", "until must not be before since")
+	}
+	return EntityQuery{Type: values.Get("type"), ID: values.Get("id"), Limit: limit, Since: since, Until: until}, err
+}
+
+func (s *service) listEntities(ctx context.Context, values url.Values) (any, error) {
+	q, err := entityQuery(values)
 	if err != nil {
 		return nil, err
 	}
-	if !q.Has("since") && !q.Has("until") {
-		return s.Entities.List(ctx, q.Get("type"), q.Get("prefix"), q.Get("after"), limit)
+	q.Prefix, q.Sent, q.Cursor = values.Get("prefix"), values.Get("sent"), values.Get("after")
+	if q.ID != "" && q.Prefix != "" {
+		return nil, badParameter("id", "id and prefix cannot be used together")
 	}
-
-	since, sinceErr := timeParameter(q, "since")
-	until, untilErr := timeParameter(q, "until")
-	if err := cmp.Or(sinceErr, untilErr); err != nil {
-		return nil, err
-	}
-	if q.Has("until") && until.Before(since) {
-		return nil, badParameter("until", "until must not be before since")
-	}
-
-	lister, ok := s.Entities.(changeLister)
-	if !ok {
-		return nil, notOffered("listing entities by period")
-	}
-	return lister.ListChanged(ctx, q.Get("type"), q.Get("prefix"), q.Get("after"), limit, since, until)
-}
-
-// changeLister is implemented by Entities that can restrict a page to the entities that have changed in a period.
-type changeLister interface {
-	ListChanged(ctx context.Context, entityType, prefix, after string, limit int, since, until time.Time) (EntityPage, error)
+	return s.Entities.List(ctx, q)
 }
 
 // timeParameter returns the zero time if the parameter is missing.
@@ -214,18 +268,26 @@ func (s *service) showEntity(ctx context.Context, q url.Values) (any, error) {
 	return s.Entities.Show(ctx, q.Get("type"), q.Get("id"))
 }
 
-func (s *service) entityHistory(ctx context.Context, q url.Values) (any, error) {
-	limit, err := pageLimit(q)
+func (s *service) entityHistory(ctx context.Context, values url.Values) (any, error) {
+	q, err := entityQuery(values)
 	if err != nil {
 		return nil, err
 	}
-	var after uint64
-	if q.Has("after") {
-		if after, err = strconv.ParseUint(q.Get("after"), 10, 64); err != nil || after >= math.MaxInt64 {
+	if values.Has("after") {
+		if q.After, err = strconv.ParseUint(values.Get("after"), 10, 64); err != nil || q.After >= math.MaxInt64 {
 			return nil, badParameter("after", "after must be the number of an event")
 		}
 	}
-	return s.Entities.History(ctx, q.Get("type"), q.Get("id"), after, limit)
+	for name, into := range map[string]*bool{"newest": &q.Newest, "state": &q.State} {
+		if *into, err = strconv.ParseBool(cmp.Or(values.Get(name), "false")); err != nil {
+			return nil, badParameter(name, name+" must be true or false")
+		}
+	}
+
+	if q.State && q.Until.IsZero() {
+		return nil, badParameter("state", "state requires until")
+	}
+	return s.Entities.History(ctx, q)
 }
 
 func pageLimit(q url.Values) (int, error) {
@@ -255,7 +317,7 @@ func (s *service) handleEntityCall(w http.ResponseWriter, r *http.Request) error
 		return err
 	}
 	c.Reason = strings.TrimSpace(c.Reason)
-	if err := c.validate(); err != nil {
+	if err := c.validate(false); err != nil {
 		return err
 	}
 
@@ -291,7 +353,32 @@ func (s *service) handleEntityCall(w http.ResponseWriter, r *http.Request) error
 	return nil
 }
 
-func (c EntityCall) validate() error {
+// handleEntityPreview handles POST /cluster/entity/previews. It needs only the right to read contents.
+func (s *service) handleEntityPreview(w http.ResponseWriter, r *http.Request) error {
+	if _, err := strictQuery(r); err != nil {
+		return err
+	}
+	c, err := DecodeJSON[EntityCall](w, r, maxCallBody)
+	if err != nil {
+		return err
+	}
+	if err := c.validate(true); err != nil {
+		return err
+	}
+	if s.Entities == nil {
+		return notOffered("previews of calls")
+	}
+
+	ctx, cancel := context.WithTimeout(r.Context(), contentsWait)
+	defer cancel()
+	preview, err := s.Entities.Preview(ctx, c, func(t reflect.Type) (any, error) { return decodeRequest(c.Request, t) })
+	if err == nil {
+		WriteJSON(w, http.StatusOK, preview)
+	}
+	return err
+}
+
+func (c EntityCall) validate(preview bool) error {
 	for _, f := range []struct{ name, value string }{
 		{"type", c.Type},
 		{"id", c.ID},
@@ -301,6 +388,7 @@ func (c EntityCall) validate() error {
 		{"reason", c.Reason},
 	} {
 		switch {
+		case preview && (f.name == "commandId" || f.name == "reason"):
 		case f.value == "":
 			return unprocessable("field-missing", f.name, f.name+" is required")
 		case f.name != "request" && len(f.value) > maxCallField:

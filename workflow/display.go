@@ -2,11 +2,24 @@ package workflow
 
 import (
 	"reflect"
+	"slices"
+	"strings"
 
+	"github.com/holdfast-go/holdfast/internal/call/once"
 	"github.com/holdfast-go/holdfast/internal/encoding/codec"
 	"github.com/holdfast-go/holdfast/internal/encoding/roundtrip"
+	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/workflow/internal/history"
 )
+
+// HasSent reports whether the current round of a history has sent a command, directly or from a Step.
+func (*storedType) HasSent(stored any, commandID string) bool {
+	h, _ := stored.(history.History)
+	return h.Begun != nil && slices.ContainsFunc(h.Steps, func(r history.Record) bool {
+		key := h.Begun.StepKey(r.Place)
+		return commandID == r.ID || commandID == journal.KeepPrefix+key || strings.HasPrefix(commandID, once.ConditionalPrefix+key)
+	})
+}
 
 // HasMessages reports whether the input or the result is stored as protobuf.
 func (s *storedType) HasMessages() bool {

@@ -20,7 +20,6 @@
 //	holdfast journal copy FROM TO      copy a store and compare the result
 //	holdfast journal export STORE      copy in two steps, through a file
 //	holdfast journal import FILE STORE
-//	holdfast state at STORE            show one entity's history up to a time
 //
 // # Exit codes
 //

@@ -23,8 +23,8 @@ import (
 type entityCmd struct {
 	List    entityListCmd    `cmd:"" help:"List the IDs of a type's stored entities."`
 	Show    entityShowCmd    `cmd:"" help:"Show an entity's state, revision, owner and pending reminders."`
-	History entityHistoryCmd `cmd:"" help:"Show an entity's events, oldest first."`
-	Call    entityCallCmd    `cmd:"" help:"Call a method of an entity, if the program allows it."`
+	History entityHistoryCmd `cmd:"" help:"Show an entity's newest events with their keys, and its rejected commands."`
+	Call    entityCallCmd    `cmd:"" help:"Call a method of an entity, if the program allows it, or preview the call."`
 }
 
 // entityArgs identifies an entity.
@@ -35,15 +35,29 @@ type entityArgs struct {
 
 func (a entityArgs) query() url.Values { return url.Values{"type": {a.Type}, "id": {a.ID}} }
 
-// read sends an authorized GET request, decodes the response into v, and also returns it undecoded.
+// unknownError returns the error for a missing entity, whose ID may lack a prefix.
+func (a entityArgs) unknownError(p *httpapi.Problem) error {
+	if strings.Contains(a.ID, "/") {
+		return usagef("%s", p.Detail)
+	}
+	return usagef("%s\nIf it belongs to a tenant, find its full ID with: holdfast entity list %s --id=%s", p.Detail, cli.Word(a.Type), cli.Word(a.ID))
+}
+
+// read is like get, but converts the node's errors for the user.
 func (a api) read(e *environment, path string, query url.Values, v any) ([]byte, error) {
+	raw, err := a.get(e, path, query, v)
+	return raw, entityError(err)
+}
+
+// get sends an authorized GET request, decodes the response into v, and also returns it undecoded.
+func (a api) get(e *environment, path string, query url.Values, v any) ([]byte, error) {
 	token, err := a.token(e)
 	if err != nil {
 		return nil, err
 	}
 	raw, err := a.ask(e, request{method: http.MethodGet, path: path + "?" + query.Encode(), token: token})
 	if err != nil {
-		return nil, entityError(err)
+		return nil, err
 	}
 	if err := json.Unmarshal(raw, v); err != nil {
 		return nil, fmt.Errorf("the response cannot be read: %w", err)
@@ -62,9 +76,11 @@ func entityError(err error) error {
 type entityListCmd struct {
 	Type   string `arg:"" help:"Entity type."`
 	Prefix string `placeholder:"TEXT" help:"Only IDs that start with this text."`
+	ID     string `name:"id" placeholder:"ID" help:"Only the entities that have this ID after any tenant's prefix."`
+	Sent   string `placeholder:"KEY" help:"Only the workflow that has sent the command with this key."`
 	After  string `placeholder:"CURSOR" help:"Continue a previous listing from this position."`
 	Limit  int    `default:"100" help:"Page size, at most 1000."`
-	All    bool   `help:"Read all pages. --since and --until imply it."`
+	All    bool   `help:"Read all pages. --id, --sent, --since and --until imply it."`
 
 	Period periodFlags `embed:""`
 
@@ -87,6 +103,11 @@ func (c *entityListCmd) Run(e *environment) error {
 		var page httpapi.EntityPage
 		query := url.Values{"type": {c.Type}, "prefix": {c.Prefix}, "after": {after}, "limit": {strconv.Itoa(c.Limit)}}
 		c.Period.addTo(query)
+		for name, value := range map[string]string{"id": c.ID, "sent": c.Sent} {
+			if value != "" {
+				query.Set(name, value)
+			}
+		}
 		raw, err := c.API.read(e, "/cluster/entities", query, &page)
 		if err != nil {
 			return err
@@ -96,7 +117,7 @@ func (c *entityListCmd) Run(e *environment) error {
 		}
 
 		found, after = found+len(page.IDs), page.Next
-		if after != "" && (c.All || c.Period.isSet()) {
+		if after != "" && (c.All || c.Period.isSet() || c.ID != "" || c.Sent != "") {
 			continue
 		}
 		if !c.JSON {
@@ -151,9 +172,11 @@ func (*entityShowCmd) Help() string {
 // Run implements the command.
 func (c *entityShowCmd) Run(e *environment) error {
 	var found httpapi.Entity
-	raw, err := c.API.read(e, "/cluster/entity", c.query(), &found)
-	if err != nil {
-		return err
+	raw, err := c.API.get(e, "/cluster/entity", c.query(), &found)
+	if p, ok := errors.AsType[*httpapi.Problem](err); ok && p.Code == "entity-unknown" {
+		return c.unknownError(p)
+	} else if err != nil {
+		return entityError(err)
 	}
 	if c.JSON {
 		return printJSON(e.stdout, raw)
@@ -198,55 +221,15 @@ func unescapeHTML(text []byte) []byte {
 	return []byte(strings.NewReplacer(`\\`, `\\`, `\u003c`, "<", `\u003e`, ">", `\u0026`, "&").Replace(string(text)))
 }
 
-type entityHistoryCmd struct {
-	entityArgs `embed:""`
-
-	After uint64 `placeholder:"N" help:"Show the events after this one."`
-	Limit int    `default:"100" help:"Number of events to show, at most 1000."`
-
-	API  api  `embed:""`
-	JSON bool `name:"json" help:"Print JSON."`
-}
-
-// Run implements the command.
-func (c *entityHistoryCmd) Run(e *environment) error {
-	query := c.query()
-	query.Set("after", fmt.Sprint(c.After))
-	query.Set("limit", fmt.Sprint(c.Limit))
-	var page httpapi.EntityHistory
-	raw, err := c.API.read(e, "/cluster/entity/history", query, &page)
-	if err != nil {
-		return err
-	}
-	if c.JSON {
-		return printJSON(e.stdout, raw)
-	}
-
-	var b strings.Builder
-	if page.Deleted > 0 {
-		fmt.Fprintf(&b, "Events up to %d are no longer stored.\n", page.Deleted)
-	}
-	for _, event := range page.Events {
-		fmt.Fprintf(&b, "%d  %s  %s v%d\n%s", event.Seq, event.Time.UTC().Format("2006-01-02T15:04:05.000Z"), event.Name, event.Version, indent(valueText(event.Data)))
-	}
-
-	if n := len(page.Events); n == 0 {
-		fmt.Fprintf(&b, "There are no events after %d.\n", max(c.After, page.Deleted))
-	} else if page.More {
-		fmt.Fprintf(&b, "\nThere are more events. To continue, add --after=%d\n", page.Events[n-1].Seq)
-	}
-	_, err = io.WriteString(e.stdout, b.String())
-	return err
-}
-
 type entityCallCmd struct {
 	entityArgs `embed:""`
 
 	Method    string `arg:"" help:"Name of the method."`
 	Request   string `arg:"" help:"The request as JSON; - reads it from standard input."`
-	Reason    string `required:"" placeholder:"TEXT" help:"Why the call is needed. The node logs it."`
+	Reason    string `placeholder:"TEXT" help:"Why the call is needed. The node logs it. Required unless --dry-run is set."`
 	CommandID string `name:"command-id" placeholder:"ID" help:"Command ID. Reuse it to retry a call safely. Default: a new one."`
 	Create    bool   `help:"Call the entity even if it does not exist yet."`
+	DryRun    bool   `name:"dry-run" help:"Show the events and the resulting state, without storing anything or calling the entity."`
 
 	API  api  `embed:""`
 	JSON bool `name:"json" help:"Print JSON."`
@@ -254,7 +237,7 @@ type entityCallCmd struct {
 
 // Help implements kong.HelpProvider.
 func (*entityCallCmd) Help() string {
-	return examples(`holdfast entity call order 4711 cancel '{}' --reason 'ticket 812'`)
+	return examples(`holdfast entity call order 4711 cancel '{}' --dry-run`, `holdfast entity call order 4711 cancel '{}' --reason 'ticket 812'`)
 }
 
 // Run implements the command.
@@ -273,6 +256,10 @@ func (c *entityCallCmd) Run(e *environment) error {
 	if err := c.checkExists(e); err != nil {
 		return err
 	}
+	if c.DryRun {
+		return c.preview(e, call, token)
+	}
+
 	// The ID is printed first, so that the operator has it even if this process is killed.
 	if _, err := fmt.Fprintf(e.stderr, "Command ID: %s\n", call.CommandID); err != nil {
 		return err
@@ -291,6 +278,30 @@ func (c *entityCallCmd) Run(e *environment) error {
 		return callError(fmt.Errorf("the response cannot be read: %w", err), call.CommandID, false)
 	}
 	_, err = io.WriteString(e.stdout, valueText(reply.Reply))
+	return err
+}
+
+// preview uses a route of its own, so that no node can mistake the request for a real call.
+func (c *entityCallCmd) preview(e *environment, call httpapi.EntityCall, token string) error {
+	raw, err := c.API.ask(e, request{method: http.MethodPost, path: "/cluster/entity/previews", body: call, token: token})
+	if p, ok := errors.AsType[*httpapi.Problem](err); ok && p.Status == http.StatusConflict && p.Code != "not-callable" {
+		return fmt.Errorf("the entity would reject the command: %w", err)
+	} else if err != nil {
+		return fmt.Errorf("%w\nNothing was stored", entityError(err))
+	}
+	if c.JSON {
+		return printJSON(e.stdout, raw)
+	}
+
+	var result httpapi.EntityPreview
+	if err := json.Unmarshal(raw, &result); err != nil {
+		return fmt.Errorf("the response cannot be read: %w", err)
+	}
+	text := "Dry run: nothing was stored. The command would store " + cli.Count(len(result.Events), "event") + ".\n\n"
+	for _, event := range result.Events {
+		text += entityEventText(event)
+	}
+	_, err = io.WriteString(e.stdout, text+"\nState:\n"+indent(valueText(result.State))+"\nReply:\n"+indent(valueText(result.Reply)))
 	return err
 }
 
@@ -339,6 +350,10 @@ func describeRune(r rune) string {
 
 // buildCall validates the arguments and returns the request body.
 func (c *entityCallCmd) buildCall(e *environment) (call httpapi.EntityCall, err error) {
+	if c.Reason == "" && !c.DryRun {
+		return call, usagef("--reason is required, unless --dry-run is set")
+	}
+
 	body := []byte(c.Request)
 	if c.Request == "-" {
 		if c.API.TokenFile == "-" {

@@ -25,15 +25,15 @@ func mustSucceed(t *testing.T, errs ...error) {
 func checkReading(t *testing.T, store string, empty bool, contents func() string) {
 	t.Helper()
 	commands := map[string]string{
-		"journal verify STORE":                                                "no problem was found",
-		"journal inspect STORE":                                               "posted",
-		"journal inspect STORE --since 2020-01-01":                            "account tenant-a/alice",
-		"journal inspect STORE --until 2020-01-01 --type account":             "No entities found",
-		"journal inspect STORE --type account --id tenant-a/alice":            "recorded at",
-		"state at STORE --type account --id tenant-a/alice --time 2100-01-01": "posted",
-		"journal retention STORE":                                             "no period is recorded",
-		"journal export STORE --force":                                        "exported",
-		"journal copy STORE sqlite://DIR/copy.db --force":                     "copied",
+		"journal verify STORE":                                                        "no problem was found",
+		"journal inspect STORE":                                                       "posted",
+		"journal inspect STORE --since 2020-01-01":                                    "account tenant-a/alice",
+		"journal inspect STORE --until 2020-01-01 --type account":                     "No entities found",
+		"journal inspect STORE --type account --id tenant-a/alice":                    "recorded at",
+		"journal inspect STORE --type account --id tenant-a/alice --until 2100-01-01": "posted",
+		"journal retention STORE":                                                     "no period is recorded",
+		"journal export STORE --force":                                                "exported",
+		"journal copy STORE sqlite://DIR/copy.db --force":                             "copied",
 	}
 	if strings.HasPrefix(store, "sqlite:") {
 		commands["journal backup STORE DIR/backup.db"] = "contains every write"

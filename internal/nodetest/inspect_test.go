@@ -107,7 +107,7 @@ func mustAsk[Q, R any](in *inspection, m sharding.Method[Q, R], id string, q Q) 
 	}
 }
 
-// Entities that were never written, only rejected a command, or were erased are neither shown nor
+// Entities that were never written, only rejected a command, or were erased have no state and are not
 // listed, and looking at them starts nothing.
 func TestInspectMissingEntities(t *testing.T) {
 	slowtest.Skip(t)
@@ -126,13 +126,14 @@ func TestInspectMissingEntities(t *testing.T) {
 		before := in.started("account")
 		for _, suffix := range []string{"", "/history"} {
 			in.want(entityPath(suffix, "account", "t/never"), "", 404, "does not exist")
-			in.want(entityPath(suffix, "account", "t/rejected"), "", 404, "does not exist")
 			in.want(entityPath(suffix, "account", "t/erased"), "", 404, "has been erased")
 			in.want(entityPath(suffix, "account", "t/kept"), "", 200, ":1152921504606846976}")
 			in.want(entityPath(suffix, "account", "nul\x00"), "", 400, `"field":"id"`)
 			in.want(entityPath(suffix, "account", strings.Repeat("x", 513)), "", 400, "at most 512 bytes")
 		}
 
+		in.want(entityPath("", "account", "t/rejected"), "", 404, "does not exist")
+		in.want(entityPath("/history", "account", "t/rejected"), "", 200, `"events":[]`, `"key":"c"`)
 		in.want("/cluster/entities?type=account", "", 200, `"ids":["t/kept"],"next":""`)
 		in.want("/cluster/entities?type=account&after=%21", "", 400, `"field":"after"`)
 		if got := in.started("account"); got != before {

@@ -12,6 +12,8 @@ import (
 	"github.com/holdfast-go/holdfast/internal/testkit/browsertest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/persistence"
+	"github.com/holdfast-go/holdfast/sharding"
+	"github.com/holdfast-go/holdfast/workflow"
 )
 
 type (
@@ -89,6 +91,10 @@ func TestEntityPage(t *testing.T) {
 	tab.See("#entity-found", "No ID of type order starts with “nobody”. IDs of this type look like “acme/100”.")
 	search("101 ")
 	tab.See("#entity-title", "order acme/101")
+	put("zed/101", line{"Cocoa", 1})
+	search("101")
+	tab.See("#entity-found", "These tenants have the ID “101”.")
+	tab.Wait(`document.querySelectorAll("#entity-ids button").length === 2 && document.querySelector("#entity").hidden`)
 
 	// New events appear without a reload, as text, and with exact numbers.
 	search(id)
@@ -126,6 +132,52 @@ func TestEntityPage(t *testing.T) {
 	tab.Wait(contains("#entity-state", "Coffee"))
 	tab.Click("#token")
 	tab.Wait("!" + contains(".entities", "Coffee") + " && !" + contains(".entities", "acme/100"))
+}
+
+func TestEntityHistoryLeadsToWorkflow(t *testing.T) {
+	stock := persistence.NewType("stock", func(n, change int) int { return n + change })
+	change := persistence.Handle(stock, "change", func(n, by int) ([]int, error) {
+		if n+by < 0 {
+			return nil, fmt.Errorf("%w: only %d left", sharding.Reject("sold-out"), n)
+		}
+		return []int{by}, nil
+	}, func(n int) int { return n })
+	refills := workflow.New("refill", func(ctx context.Context, w *workflow.Run, n int) (int, error) { return change.Ask(ctx, w, "tea", n) })
+	stock.Shards, refills.Shards = 4, 4
+	c := newCluster(t, 1, 4, stock, refills)
+	ctx, cancel := context.WithTimeout(t.Context(), waittest.Limit(t))
+	defer cancel()
+	for _, id := range []string{"r1", "r2"} {
+		if _, err := refills.Run(ctx, c.nodes[0], id, 21); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	tab := browsertest.Start(t).Tab(t)
+	tab.View(browsertest.View{Width: 1440, Height: 900})
+	tab.Open(page(c.nodes[0]))
+	settled(tab, 1)
+	tab.Wait(contains("#entity-type", "stock"))
+	browsertest.Eval[string](tab, `document.querySelector("#entity-type").value = "stock"`)
+	tab.Fill("#entity-id", "tea")
+	tab.Click("#entity-search")
+	tab.Fill("#order-token", secret)
+	tab.Press("Enter")
+	tab.Wait(contains("#entity-state", "42"))
+
+	// A rejection appears although it does not change the entity.
+	if _, err := change.Ask(sharding.CommandID(ctx, "order-7"), c.nodes[0], "tea", -50); err == nil {
+		t.Fatal("the change succeeded")
+	}
+	tab.Wait(contains("#entity-events li", "sold-out") + " && " + contains("#entity-events li", "only 42 left") + " && " + contains("#entity-events li", "order-7"))
+	tab.Screenshot("dashboard entity history")
+
+	browsertest.Eval[bool](tab, `Object.assign(document.querySelector("#entity-at"), { value: "2001-02-03T04:05" }).dispatchEvent(new Event("change"))`)
+	tab.Wait(contains("#entity-state-time", "2001") + ` && document.querySelector("#entity-state").textContent === "0" && !` + contains("#entity-events", "sold-out"))
+	tab.Click("#entity-newest")
+	tab.Wait(contains("#entity-events", "Show workflow"))
+	tab.Click("#entity-events button")
+	tab.See("#entity-title", "refill r2")
 }
 
 // The table shows the change between samples, and does not count rejections as errors.

@@ -124,7 +124,7 @@ func checkReadOnly(t *testing.T, url string, connect func() journal.Journal, dum
 		{"journal", "verify", url},
 		{"journal", "export", url, "--force", "--out", filepath.Join(out, "export.jsonl")},
 		{"journal", "copy", url, open.FileURL(filepath.Join(out, "copy.db")), "--force"},
-		{"state", "at", url, "--type", "person", "--id", eve, "--time", "2200-01-01T00:00:00Z"},
+		{"journal", "inspect", url, "--type", "person", "--id", eve, "--until", "2200-01-01T00:00:00Z"},
 	} {
 		unchanged(strings.Join(args, " "), func() {
 			if text, err := exec.CommandContext(ctx, program, args...).CombinedOutput(); err != nil {

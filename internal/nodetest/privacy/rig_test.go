@@ -131,7 +131,8 @@ func managementRequests(t *testing.T, n *holdfast.Node) (out []managementRequest
 		"{name}", "mailing", "{version}", "1", "{profile}", "goroutine", "{file}", "main.js",
 	)
 	queries := map[string]string{
-		"/cluster/entities": "?type=person", "/cluster/entity": "?type=person&id=acme/eve", "/cluster/entity/history": "?type=person&id=acme/eve",
+		"/cluster/entities": "?type=person", "/cluster/entity": "?type=person&id=acme/eve",
+		"/cluster/entity/history": "?type=person&id=acme/eve&state=true&until=2200-01-01T00:00:00Z",
 	}
 	for _, operation := range append(operations(t, base), "GET /metrics") {
 		method, path, _ := strings.Cut(operation, " ")

@@ -97,6 +97,8 @@ SELECT EXISTS (SELECT FROM held)`
 func (s *Store) Bulk() bulk.Access {
 	return bulk.Access{
 		Store: s, Read: s.readStreams, Summarize: s.summarize, Range: s.summarizeRange, Commands: s.commandsByID,
+		CommandsFrom: func(seq uint64) journal.Cursor { return journal.Cursor(fmt.Sprint(seq, " ")) },
+
 		Remove: s.removeStreams, Sorted: true, Newest: s.newestEventTime, WatchClaim: s.history.claims.add,
 	}
 }

@@ -4,11 +4,11 @@ import { contents, get, token, keepToken } from "./api.js"
 import { enter } from "./orders.js"
 import { path, tag, timeline, workflowTypes } from "./workflows.js"
 
-const pollMs = 2_000, idsPerPage = 24, eventsPerPage = 20, sampledIds = 100, triedTenants = 5
+const pollMs = 2_000, idsPerPage = 24, eventsPerPage = 20, searchLimit = 200, searchPages = 25
 const kinds = { "event-sourced": "Event-sourced", "durable-state": "Durable state", workflow: "Workflow", "in-memory": "In memory" }
 
 let listing = null // the current search: {type, prefix, next}
-let selected = null // the open entity: {type, id, revision, end, loaded, related}; end is null while the history is live
+let selected = null // the open entity: {type, id, revision, end, at, past, related}; end and at are null while the history is live
 let enabled = true, timer = 0, refreshes = 0, onTokenChange = () => {}, model = null
 
 // offer updates the form from a response of /cluster/node.
@@ -50,6 +50,7 @@ function close() {
 
 function clearContents() {
   for (const id of ["entity-related", "entity-facts", "entity-workflow", "entity-state", "entity-reminders", "entity-events"]) show($(id), null, () => [])
+  text($("entity-search-note"), "")
   $("entity-body").hidden = true
   text($("entity-problem"), "")
 }
@@ -93,23 +94,41 @@ async function includes(page, type, id) {
 
 const firstMatch = (type, prefix) => contents("cluster/entities", { type, prefix, limit: 1 })
 
-// complete retries a search that found nothing, without surrounding spaces and with the tenants of some other IDs. If
-// one of these finds an ID, it updates the search and returns true. Otherwise it shows what an ID looks like.
+// gather reads the pages of a filtered listing until enough(ids) is true. complete is false if it has stopped early.
+async function gather(query, enough) {
+  const ids = []
+  for (let after = "", pages = 0; pages < searchPages; pages++) {
+    const page = await contents("cluster/entities", { ...query, after, limit: searchLimit })
+    ids.push(...page.ids)
+    after = page.next
+    if (!after || enough(ids)) return { ids, complete: !after }
+  }
+  return { ids, complete: false }
+}
+
+// complete retries a search that found nothing, without surrounding spaces and in all tenants. If that finds exactly one
+// ID, it updates the search and returns true. It never chooses between tenants, but lists their IDs.
 async function complete(mine) {
   const { type } = mine, typed = mine.prefix.trim()
-  const { ids } = await contents("cluster/entities", { type, limit: sampledIds })
-  const tenants = [...new Set(ids.map((id) => id.slice(0, id.indexOf("/") + 1)))].slice(0, triedTenants)
-  for (const prefix of new Set([typed, ...tenants.map((tenant) => tenant + typed)])) {
-    if (prefix === mine.prefix) continue
-    const page = await firstMatch(type, prefix), found = page.ids.length || (await includes(page, type, prefix))
-    if (mine !== listing) return false
-    if (!found) continue
-    $("entity-id").value = mine.prefix = prefix
+  if (!typed) return false
+  const trimmed = typed !== mine.prefix && (await firstMatch(type, typed)).ids.length > 0
+  const { ids, complete } = trimmed ? { ids: [typed], complete: true } : await gather({ type, id: typed }, (found) => found.length >= idsPerPage)
+  const [example] = ids.length ? [] : (await firstMatch(type, "")).ids
+  if (mine !== listing) return false
+  if (ids.length === 1 && complete) {
+    $("entity-id").value = mine.prefix = ids[0]
     mine.next = ""
     return true
   }
-  if (mine === listing && ids.length) $("entity-found").append(` IDs of this type look like “${ids[0]}”.`)
+  drawIds(type, ids)
+  if (ids.length) text($("entity-found"), `These tenants have the ID “${typed}”.`)
+  if (!complete) $("entity-found").append(" Not all tenants were searched, so enter the full ID if yours is missing.")
+  if (example) $("entity-found").append(` IDs of this type look like “${example}”.`)
   return false
+}
+
+function drawIds(type, ids) {
+  $("entity-ids").replaceChildren(...ids.map((id) => h("li", {}, h("button", { type: "button", class: "plain small", "aria-label": `Show ${type} ${id}`, onclick: () => open(type, id) }, id))))
 }
 
 async function list(mine) {
@@ -117,7 +136,7 @@ async function list(mine) {
   const page = await contents("cluster/entities", { type, prefix, after, limit: idsPerPage })
   if (mine !== listing) return page
   mine.next = page.next
-  $("entity-ids").replaceChildren(...page.ids.map((id) => h("li", {}, h("button", { type: "button", class: "plain small", "aria-label": `Show ${type} ${id}`, onclick: () => open(type, id) }, id))))
+  drawIds(type, page.ids)
   hide($("entity-next"), !page.next, $("entity-ids").querySelector("button") ?? $("entity-id"))
   text($("entity-found"), page.next && page.scanned ? "This store has no index of IDs, so each page covers only a part of it."
     : page.ids.length ? "" : page.next || after ? "No entities on this page." : prefix ? `No ID of type ${type} starts with “${prefix}”.` : `There are no entities of type ${type}.`)
@@ -126,7 +145,8 @@ async function list(mine) {
 
 async function open(type, id) {
   close()
-  const mine = (selected = { type, id, revision: 0, end: null, loaded: "" })
+  const mine = (selected = { type, id, revision: 0, end: null, at: null, past: null })
+  $("entity-at").value = ""
   text($("entity-title"), `${type} ${id}`)
   $("entity").hidden = false
   await refresh()
@@ -163,16 +183,20 @@ async function refresh() {
     if (!current()) return
     const finished = await readFinished(entity)
     if (!current()) return
-    drawState(entity)
+    if (mine.at && mine.past?.revision !== entity.revision) { // a change may have erased the past
+      const past = await contents("cluster/entity/history", { type: mine.type, id: mine.id, until: mine.at, state: true, newest: true, limit: 1 })
+      if (!current()) return
+      mine.past = { state: past.state, revision: entity.revision }
+      mine.end = past.events[0]?.seq ?? past.deleted
+    }
+    drawState(entity, mine.past?.state)
     drawFinished(finished, entity.state.json)
     mine.revision = entity.revision
-    // The whole page of events is read again after a change, because the change may have erased some.
-    const end = mine.end ?? entity.revision, key = `${entity.revision} ${mine.end}`
-    if (!finished && !$("entity-history").hidden && mine.loaded !== key) {
-      const page = await readEvents(mine, end)
+    // The whole page is read every time, because a rejection does not change the revision, and an erasure changes old events.
+    if (!finished && !$("entity-history").hidden) {
+      const end = mine.end ?? entity.revision, page = await readEvents(mine, end)
       if (!current()) return
       drawEvents(page, end)
-      mine.loaded = key
     }
     text($("entity-problem"), "")
 
@@ -181,7 +205,6 @@ async function refresh() {
   } catch (e) {
     if (!current()) return
     if (e.status === 404) clearContents()
-    mine.loaded = ""
     report(e, $("entity-problem"))
   } finally {
     if (current()) timer = setTimeout(refresh, pollMs)
@@ -207,23 +230,57 @@ function drawFinished(status, history) {
 }
 
 // readEvents reads the page that ends with the event end. Large events need multiple requests.
-async function readEvents({ type, id }, end) {
-  const start = Math.max(end - eventsPerPage, 0), out = { events: [], deleted: 0, start }
-  for (let after = start; after < end; ) {
-    const page = await contents("cluster/entity/history", { type, id, after, limit: end - after })
+async function readEvents({ type, id, at }, end) {
+  const start = Math.max(end - eventsPerPage, 0), out = { events: [], rejections: [], deleted: 0, start }
+  for (let after = start, more = true; more; ) {
+    const page = await contents("cluster/entity/history", { type, id, after, limit: Math.max(end - after, 1), ...(at && { until: at }) })
     out.events.push(...page.events.filter((e) => e.seq <= end))
+    out.rejections.push(...page.rejections.filter((r) => r.after <= end))
     out.deleted = Math.max(out.deleted, page.deleted)
-    after = page.more && page.events.length ? page.events.at(-1).seq : end
+    out.incomplete ||= page.incomplete
+    after = page.events.at(-1)?.seq ?? end
+    more = page.more && after < end
   }
   return out
 }
 
-function drawState(e) {
+// isStepKey reports whether a key has the form of those that workflows derive.
+const isStepKey = (key) => /^keep30d-¶?[0-9a-f]{32}(\/|$)/.test(key)
+
+// findWorkflow opens the workflow that has sent a command. Nothing refers from a key to its workflow, so this is a search.
+// It starts with the IDs that resemble the entity's.
+async function findWorkflow(key) {
+  const mine = selected, note = $("entity-search-note")
+  let complete = true
+  text(note, "Searching the workflows…")
+  try {
+    for (const prefix of new Set([mine.id, mine.id.slice(0, mine.id.indexOf("/") + 1), ""])) {
+      for (const type of workflowTypes()) {
+        const found = await gather({ type, prefix, sent: key }, (ids) => ids.length > 0 || mine !== selected)
+        if (mine !== selected) return
+        complete &&= found.complete
+        if (!found.ids.length) continue
+        $("entity-close").focus() // the button is about to be removed
+        return open(type, found.ids[0])
+      }
+    }
+    text(note, complete ? "No stored workflow has sent this command."
+      : `There are too many workflows. Search all of them with: holdfast entity list TYPE --sent '${key}'`)
+  } catch (e) {
+    if (mine === selected) report(e, note)
+  }
+}
+
+const keyLine = (key) => key && h("p", { class: "quiet key" }, `key ${key} `, isStepKey(key) && workflowTypes().length > 0 &&
+  h("button", { type: "button", class: "plain small", onclick: () => findWorkflow(key) }, "Show workflow"))
+
+function drawState(e, past) {
   $("entity-body").hidden = false
   $("entity-history").hidden = e.kind === "in-memory" || e.kind === "durable-state"
   const facts = [["Kind", kinds[e.kind] ?? e.kind], e.revision && ["Revision", count(e.revision)], ["Owner", e.owner ? model.name(e.owner) : "none"], ["Shard", String(e.shard)]].filter(Boolean)
   show($("entity-facts"), facts, () => facts.map(([name, value]) => h("div", {}, h("dt", {}, name), h("dd", {}, value))))
-  show($("entity-state"), e.state, () => value(e.state, 2, { tabindex: "0", role: "region", "aria-label": "State as JSON" }))
+  text($("entity-state-time"), past ? "at " + stamp(selected.at) : "")
+  show($("entity-state"), past ?? e.state, () => value(past ?? e.state, 2, { tabindex: "0", role: "region", "aria-label": "State as JSON" }))
   const more = e.reminderCount - e.reminders.length
   show($("entity-reminders"), [e.reminders, more], () => e.reminders.length && [
     h("h4", {}, "Pending reminders"),
@@ -232,14 +289,21 @@ function drawState(e) {
   ])
 }
 
-function drawEvents({ events, deleted, start }, end) {
-  text($("entity-live"), selected.end === null ? "live, newest first" : `events ${count(start + 1)} to ${count(end)}`)
+function drawEvents({ events, rejections, deleted, incomplete, start }, end) {
+  text($("entity-live"), selected.end === null ? "live, newest first" : end ? `events ${count(start + 1)} to ${count(end)}` : "no events yet")
   hide($("entity-older"), start <= deleted, $("entity-events"))
   hide($("entity-newest"), selected.end === null, $("entity-events"))
-  show($("entity-events"), [events, deleted], () => [
-    ...events.toReversed().map((e) => h("li", {},
-      h("p", {}, h("span", {}, h("span", { class: "quiet" }, `#${e.seq} `), h("b", {}, e.name), e.version > 1 ? ` v${e.version}` : ""), h("time", { class: "quiet", datetime: e.time }, stamp(e.time))),
-      value(e.data, 0))),
+  const line = (at, ...title) => h("p", {}, h("span", {}, ...title), h("time", { class: "quiet", datetime: at }, stamp(at)))
+  const drawEvent = (e) => h("li", {}, line(e.time, h("span", { class: "quiet" }, `#${e.seq} `), h("b", {}, e.name), e.version > 1 ? ` v${e.version}` : ""),
+    value(e.data, 0), keyLine(e.key))
+  const drawRejection = (r) => h("li", { class: "rejected" }, line(r.time, "Rejected: ", h("b", {}, r.code), r.by ? ` by ${r.by}` : ""),
+    r.text && r.text !== r.code && h("pre", { class: "mono" }, r.text), keyLine(r.key))
+
+  // The sort is stable, so rejections follow the event whose number they have.
+  const entries = [...events, ...rejections].sort((a, b) => (a.seq ?? a.after) - (b.seq ?? b.after))
+  show($("entity-events"), [entries, deleted, incomplete, workflowTypes()], () => [
+    ...entries.toReversed().map((e) => (e.seq ? drawEvent(e) : drawRejection(e))),
+    incomplete && h("li", { class: "quiet" }, "Some keys and rejections are missing."),
     deleted > 0 && h("li", { class: "quiet" }, `Events up to #${deleted} are no longer stored.`),
   ])
 }
@@ -270,7 +334,13 @@ export function prepare(cluster, tokenChange) {
     refresh()
   })
   $("entity-newest").addEventListener("click", () => {
-    selected.end = null
+    Object.assign(selected, { end: null, at: null, past: null })
+    $("entity-at").value = ""
+    refresh()
+  })
+  $("entity-at").addEventListener("change", (e) => {
+    const at = new Date(e.target.value)
+    Object.assign(selected, { end: null, at: Number.isNaN(at.getTime()) ? null : at.toISOString(), past: null })
     refresh()
   })
 }

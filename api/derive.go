@@ -46,6 +46,21 @@ type Options struct {
 	//   - the value of {id} in the request's path;
 	//   - the whole reply, which must then be a string or an integer.
 	Location string
+	// Statuses lists the statuses of a successful response, for the routes of [Handle] and
+	// [HandleFunc] other than GET. The first one is the default, and a function selects another
+	// with [SetStatus]. A response has no body if its status is 204 or 205, or the reply is a
+	// struct{}. Defaults to 200, to 204 for a struct{}, and to 201 with Location.
+	Statuses []int
+	// Query lists the JSON names of the fields that a POST, PUT or PATCH takes from the query
+	// instead of the body. The name "*" selects all fields that a query can hold.
+	Query []string
+	// KeyField is the JSON name of a field, or the name of a wildcard such as "id", whose value is the
+	// idempotency key. The value may be any text. It takes precedence over the Idempotency-Key
+	// header, which applies only if the value is absent or empty. KeyField is for the routes of
+	// [Handle] and [HandleFunc], and has no effect on GET routes.
+	KeyField string
+	// KeyHeader is like KeyField for a header, such as "X-Request-Id". Set at most one of the two.
+	KeyHeader string
 	// NoStream prevents clients from requesting a GET route as a stream of updates. A request that
 	// accepts only text/event-stream gets status 406.
 	NoStream bool
@@ -86,6 +101,16 @@ func (m *Mux) WithOptions(o Options) *Mux {
 		Summary: cmp.Or(o.Summary, old.Summary), Description: cmp.Or(o.Description, old.Description),
 		Location: cmp.Or(o.Location, old.Location), NoStream: o.NoStream || old.NoStream, History: cmp.Or(o.History, old.History),
 		WriteHidesNothing: o.WriteHidesNothing || old.WriteHidesNothing,
+		Statuses:          old.Statuses, Query: old.Query, KeyField: old.KeyField, KeyHeader: old.KeyHeader,
+	}
+	if o.Statuses != nil {
+		n.options.Statuses = o.Statuses
+	}
+	if o.Query != nil {
+		n.options.Query = o.Query
+	}
+	if o.KeyField != "" || o.KeyHeader != "" {
+		n.options.KeyField, n.options.KeyHeader = o.KeyField, o.KeyHeader
 	}
 	return n
 }

@@ -106,14 +106,14 @@ func hasRun(err error) error {
 // checkSender returns errRepeated unless the command with an ID came with the credentials of this request. A command
 // without a note, such as one from an earlier release, counts as sent without credentials.
 func (p *placement) checkSender(ctx context.Context, id string) error {
-	search := placement{key: p.key, to: p.to, beside: id == p.text}
+	search := placement{key: p.key, to: p.to, keyIsID: id == p.text}
 	var first note
 	for level := 0; level < levels && first.request != p.note.request; level++ {
 		other, err := search.readNote(ctx, search.aliasID(level))
 		if err != nil {
 			return err
 		}
-		if other.series == p.note.series || (search.beside && level == 0) {
+		if other.series == p.note.series || (search.keyIsID && level == 0) {
 			first = other
 		}
 	}

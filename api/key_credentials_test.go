@@ -205,6 +205,18 @@ func TestCommandsThroughNodeAreScoped(t *testing.T) {
 	}
 }
 
+// The alias of a command through the Router does not stop a tell through the node.
+func TestTellThroughNodeAfterRouter(t *testing.T) {
+	n := startNode(t)
+	m := quietMux(n)
+	api.HandleFunc(m, "POST /{id}", func(ctx context.Context, r sharding.Router, id string, q change) (tally, error) {
+		_, err := add.Ask(ctx, r, id, q)
+		return tally{}, errors.Join(err, add.Tell(ctx, n, id, change{By: 10}))
+	})
+	request{"POST", "/a", asJSON, `{"by":1}`, 200, ""}.send(t, m, keyHeader, "k")
+	wantTallies(t, n, map[string]int{"a": 11})
+}
+
 // Release 14 records no note, so its command counts as a request's own only if that request has run before.
 func TestCommandThroughNodeWithoutNote(t *testing.T) {
 	n, interrupt := startNode(t), true

@@ -9,8 +9,8 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// A command that a function gives to another Router, such as the node, inherits the key itself as its ID. The first
-// owner keeps that ID, because nodes of release 14 know no other, and records a note beside it. Later owners find the
+// A command that a function passes to another Router, such as the node, inherits the key itself as its ID. The first
+// owner keeps that ID, because nodes of release 14 know no other, and records a note with it. Later owners find the
 // note, and use their scoped IDs.
 
 // sendInherited sends a command that a function has given to another Router.
@@ -28,7 +28,7 @@ func (c *commands) sendInherited(ctx context.Context, cmd once.Command, id strin
 	if len(cmd.Parts) > 0 {
 		to = cmd.Parts[0]
 	}
-	p := &placement{key: c.key, to: part{target: target{to.Type, to.ID, ""}}, beside: true}
+	p := &placement{key: c.key, to: part{target: target{to.Type, to.ID, ""}}, keyIsID: true}
 	if cmd.Volatile || !p.isStorable() {
 		return p.sendToMemory(id, deliver)
 	}
@@ -61,6 +61,11 @@ func (p *placement) sendToMemory(id string, deliver deliverFunc) error {
 
 // resolveInherited finds out who has used the key in an entity, and sends the command with the ID of this owner.
 func (c *commands) resolveInherited(ctx context.Context, p *placement, tell bool, deliver deliverFunc) error {
+	guarded := deliver
+	if !tell { // a tell has no reply
+		guarded = p.guard(ctx, deliver)
+	}
+
 	other, isAlias, found, err := p.readKey(ctx)
 	switch {
 	case err != nil:
@@ -73,7 +78,7 @@ func (c *commands) resolveInherited(ctx context.Context, p *placement, tell bool
 	case other == note{}:
 		return c.repeatWithoutNote(ctx, p, deliver)
 	case other.series == p.note.series:
-		return p.guard(ctx, deliver)(p.text, "")
+		return guarded(p.text, "")
 	}
 
 	// A retry must find these records for as long as the command is remembered.
@@ -84,7 +89,7 @@ func (c *commands) resolveInherited(ctx context.Context, p *placement, tell bool
 	}
 	later := &placement{key: p.key, to: p.to, level: 1}
 	return sendAliased(ctx, command{tell: tell}, []*placement{later}, func(aliases once.Aliases) error {
-		return later.guard(ctx, deliver)(scopedID(p.text, p.owner), aliases)
+		return guarded(scopedID(p.text, p.owner), aliases)
 	})
 }
 

@@ -27,7 +27,7 @@ type timedRequest struct {
 	// shape is the digest of the rest.
 	shape string
 	times []string
-	// current reports for each of the times whether it lies within the present run.
+	// current reports for each of the times whether it lies within the current run.
 	current []bool
 }
 
@@ -41,9 +41,9 @@ func (t timedRequest) repeats(earlier timedCommand) bool {
 	return true
 }
 
-// splitTimes examines the requests of a command. began is the start of the run.
-func splitTimes(cmd command, began time.Time) (t timedRequest) {
-	from, until := began.Truncate(time.Second), time.Now()
+// splitTimes examines the requests of a command. started is the start of the run.
+func splitTimes(cmd command, started time.Time) (t timedRequest) {
+	from, until := started.Truncate(time.Second), time.Now()
 	var blank func(v any) any
 	blank = func(v any) any {
 		switch v := v.(type) {
@@ -108,7 +108,7 @@ type timedSlot struct {
 
 // sendForMessage sends a command of a signed function. id is derived from its request.
 func (c *commands) sendForMessage(ctx context.Context, cmd command, id string, deliver deliverFunc) error {
-	request := splitTimes(cmd, c.began)
+	request := splitTimes(cmd, c.started)
 	if c.attempt == nil || !slices.Contains(request.current, true) {
 		return c.sendWithAliases(ctx, cmd, id, deliver)
 	}

@@ -30,7 +30,7 @@ type Entities interface {
 	History(ctx context.Context, q EntityQuery) (EntityHistory, error)
 	// Call calls a method. It uses decode to convert c.Request to the method's request type.
 	Call(ctx context.Context, c EntityCall, decode func(reflect.Type) (any, error)) (EntityReply, error)
-	// Preview returns what Call would store, without any effect.
+	// Preview returns the result that Call would have, without any effect.
 	Preview(ctx context.Context, c EntityCall, decode func(reflect.Type) (any, error)) (EntityPreview, error)
 }
 

@@ -81,7 +81,7 @@ type importRecord struct {
 	start  bool
 }
 
-// importer divides records into batches, and sends those of different entities concurrently.
+// importer divides records into batches, and sends the batches of different entities concurrently.
 type importer struct {
 	kind   *kind
 	events registry

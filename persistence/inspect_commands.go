@@ -38,7 +38,8 @@ func (in *Inspector) Rejection(id string, c journal.Command) (r *sharding.Refusa
 	if _, isAlias := once.NoteOf(c.Reply); isAlias {
 		return nil, ""
 	}
-	if _, r, _ = decodeRecord(c.Reply); r == nil {
+	_, r, _ = decodeRecord(c.Reply)
+	if r == nil {
 		return nil, ""
 	}
 

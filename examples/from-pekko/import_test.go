@@ -21,7 +21,7 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// report is what the Pekko service has reported for an account.
+// report holds an account's balance and statement according to the Pekko service.
 type report struct {
 	Balance int64
 	Lines   []struct {

@@ -221,7 +221,7 @@ type FormValue struct {
 	sent []string
 }
 
-// NewFormValue returns the member that was converted from texts.
+// NewFormValue returns the member that was converted from the given strings.
 func NewFormValue(converted json.RawMessage, texts []string) FormValue {
 	var v FormValue
 	v.value, _ = ParseJSON(converted)

@@ -42,6 +42,14 @@ func checkBulk(t *testing.T, s archive.Store) {
 			t.Fatal(err)
 		}
 
+		if n := len(records.Commands); access.CommandsFrom != nil && n > 0 && !records.More {
+			last := records.Commands[n-1].Seq
+			rest := records.Commands[slices.IndexFunc(records.Commands, func(c journal.Command) bool { return c.Seq == last }):]
+			if got, err := s.ListCommands(t.Context(), st, access.CommandsFrom(last), 0); err != nil || len(got.Commands) != len(rest) {
+				t.Errorf("records of %v from %d: got %d, %v, want %d", st, last, len(got.Commands), err, len(rest))
+			}
+		}
+
 		want := bulk.Summary{Last: events.Forgotten, Forgotten: events.Forgotten, Snapshot: snap.Seq, SnapshotBytes: uint64(len(snap.Payload))}
 		large := len(events.Events) >= bulk.MaxRows-1 || len(records.Commands) >= bulk.MaxRows || len(snap.Payload) > bulk.MaxSnapshot
 		for _, e := range events.Events {

@@ -131,6 +131,63 @@ func TestCommandIDsAtTheRelease(t *testing.T) {
 	}
 }
 
+// A command runs once across an update and its rollback if its token is refreshed, or if a function sends it through the
+// node. Without the latest release in the cluster, other credentials do not get its reply.
+func TestSharedKeysSideBySide(t *testing.T) {
+	now, before := serviceOf(t, root, "tills"), serviceOf(t, latest(t).checkout(t), "tills")
+	store := "--store=sqlite://" + filepath.Join(t.TempDir(), "journal.db")
+	join := func(through *node, program string) *node {
+		return serve(t, program, store, "--no-new-cluster-enabled", "--contact-points="+through.management)
+	}
+
+	var sent []tillRequest
+	use := func(updated bool, nodes ...*node) {
+		t.Helper()
+		for range 8 {
+			for _, route := range []string{"/open/method/", "/open/function/", "/open/node/", "/node/"} {
+				q := tillRequest{path: fmt.Sprint(route, len(sent)), user: "anna", key: "key"}
+				if got := q.send(t, nodes[len(sent)/4%len(nodes)], "1"); got != "200 1 " {
+					t.Fatalf("%+v: got %s, want the sum 1", q, got)
+				}
+				sent = append(sent, q)
+			}
+		}
+
+		for _, q := range sent {
+			refreshed := strings.HasPrefix(q.path, "/open/")
+			if refreshed {
+				q.user = fmt.Sprint("token-", len(sent))
+			}
+			for _, n := range nodes {
+				got := q.send(t, n, "1")
+				replayed, refused := got == "200 1 ", strings.HasPrefix(got, "409 ")
+				if (refreshed && updated && !refused) || (!refreshed && !replayed) || (!replayed && !refused) {
+					t.Fatalf("retry of %+v: got %s", q, got)
+				}
+			}
+		}
+	}
+
+	older := serve(t, before, store)
+	use(false, older)
+	newer := join(older, now)
+	use(false, older, newer)
+	older.stop(t)
+	use(true, newer)
+	older = join(newer, before)
+	use(false, newer, older)
+	newer.stop(t)
+	use(false, older)
+
+	for _, q := range sent {
+		q.key = "next"
+		if got := q.send(t, older, "1"); got != "200 2 " {
+			t.Errorf("%+v: got %s, want the sum 2", q, got)
+		}
+	}
+	older.stop(t)
+}
+
 // A retry is refused if the update from the latest release also changes the kind of its route.
 func TestRouteChangesSideBySide(t *testing.T) {
 	now, before := serviceOf(t, root, "tills"), serviceOf(t, latest(t).checkout(t), "tills")

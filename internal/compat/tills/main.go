@@ -48,6 +48,17 @@ func main() {
 			sum, err := add.Ask(ctx, r, id, cents)
 			return fmt.Sprint(sum, " ", rand.Text()), err
 		})
+		throughNode := func(ctx context.Context, _ sharding.Router, id string, cents int) (int, error) {
+			return add.Ask(ctx, n, id, cents)
+		}
+		api.HandleFunc(m, "POST /node/{id}", throughNode)
+
+		// These routes belong to a service in which only a middleware would identify the users.
+		open := api.New(n)
+		api.Handle(open, "POST /open/method/{id}", add)
+		api.HandleFunc(open, "POST /open/function/{id}", add.Ask)
+		api.HandleFunc(open, "POST /open/node/{id}", throughNode)
+		m.Public().Handle("POST /open/", open)
 		return m
 	}
 	app.Main(holdfast.Config{Cluster: "tills", Entities: []sharding.Entity{tills}, HTTP: &holdfast.HTTP{Handler: routes}}, &flags)

@@ -34,6 +34,10 @@ var flags = strings.NewReplacer( //nolint:gochecknoglobals // a constant
 // (Persian, Indic scripts) are part of the name. The result does not depend on the version of Go, so that all nodes
 // accept the same IDs.
 func Unseen(name string) (r rune, found bool) {
+	if !strings.ContainsFunc(name, func(r rune) bool { return !isPrintable(r) }) { // avoids copying most names
+		return 0, false
+	}
+
 	text := []rune(flags.Replace(name))
 	for i, r := range text {
 		switch {

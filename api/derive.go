@@ -245,10 +245,10 @@ func (s *shared) withDirectRoutes() []*Mux {
 	return used
 }
 
-// serverFor returns the ServeMux for a request. A route that was added directly to a ServeMux field has no
-// guards yet. If one matches, the result is a temporary ServeMux that adds them. It has all matching
-// patterns, so the usual rules of precedence apply.
-func (m *Mux) serverFor(r *http.Request) *http.ServeMux {
+// serverFor returns the ServeMux for a request, and the results of its Handler method. A route that was added directly
+// to a ServeMux field has no guards yet. If one matches, the result is a temporary ServeMux that adds them. It has all
+// matching patterns, so the usual rules of precedence apply.
+func (m *Mux) serverFor(r *http.Request) (server *http.ServeMux, h http.Handler, pattern string) {
 	owner := m.owner()
 	var merged *http.ServeMux
 	add := func(pattern string, h http.Handler) {
@@ -262,10 +262,7 @@ func (m *Mux) serverFor(r *http.Request) *http.ServeMux {
 	}
 
 	hasGuards := len(owner.wrap) > 0 || owner.current().Caller != nil
-	if merged == nil && !hasGuards {
-		return owner.ServeMux
-	}
-	h, pattern := owner.ServeMux.Handler(r)
+	h, pattern = owner.ServeMux.Handler(r)
 	_, ready := h.(guardedHandler)
 	switch {
 	case pattern == "":
@@ -274,5 +271,10 @@ func (m *Mux) serverFor(r *http.Request) *http.ServeMux {
 	case merged != nil:
 		add(pattern, owner.ServeMux)
 	}
-	return cmp.Or(merged, owner.ServeMux)
+
+	if merged == nil {
+		return owner.ServeMux, h, pattern
+	}
+	h, pattern = merged.Handler(r)
+	return merged, h, pattern
 }

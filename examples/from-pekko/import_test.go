@@ -62,11 +62,13 @@ func (want report) compare(t testing.TB, id string, account Account, lines []Lin
 // openDump loads the output of "pg_dump --column-inserts" into SQLite.
 func openDump(ctx context.Context, dir string) *sql.DB {
 	source := faulttest.Must(sqlite.OpenView(ctx, filepath.Join(dir, "pekko.db")))
-	dump := strings.NewReplacer("public.", "", `'\x`, "x'").Replace(string(faulttest.Must(os.ReadFile("testdata/journal.sql"))))
+	source.SetMaxOpenConns(1) // only this connection has the schema
+	dump := strings.ReplaceAll(string(faulttest.Must(os.ReadFile("testdata/journal.sql"))), `'\x`, "x'")
 	faulttest.Must(source.ExecContext(ctx, `
-		CREATE TABLE event_journal (ordering, persistence_id, sequence_number, deleted, writer, write_timestamp, adapter_manifest,
+		ATTACH ':memory:' AS public;
+		CREATE TABLE public.event_journal (ordering, persistence_id, sequence_number, deleted, writer, write_timestamp, adapter_manifest,
 			event_ser_id, event_ser_manifest, event_payload, meta_ser_id, meta_ser_manifest, meta_payload);
-		CREATE TABLE snapshot (persistence_id, sequence_number, created, snapshot_ser_id, snapshot_ser_manifest, snapshot_payload,
+		CREATE TABLE public.snapshot (persistence_id, sequence_number, created, snapshot_ser_id, snapshot_ser_manifest, snapshot_payload,
 			meta_ser_id, meta_ser_manifest, meta_payload);`+dump))
 	return source
 }

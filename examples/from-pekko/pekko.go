@@ -17,23 +17,23 @@ import (
 )
 
 // selectRecords reads the tables of Pekko Persistence JDBC. If an account's first events have been deleted, it starts with
-// the oldest snapshot that the remaining events continue.
+// the oldest snapshot that the remaining events continue. It names the schema because Holdfast also has a table "snapshot".
 const selectRecords = `
 WITH start AS (
 	SELECT s.persistence_id, min(s.sequence_number) AS seq
-	FROM snapshot s
-	WHERE NOT EXISTS (SELECT 1 FROM event_journal WHERE persistence_id = s.persistence_id AND sequence_number = 1 AND NOT deleted)
+	FROM public.snapshot s
+	WHERE NOT EXISTS (SELECT 1 FROM public.event_journal WHERE persistence_id = s.persistence_id AND sequence_number = 1 AND NOT deleted)
 		AND s.sequence_number >= coalesce(
-			(SELECT min(sequence_number) - 1 FROM event_journal WHERE persistence_id = s.persistence_id AND NOT deleted),
-			(SELECT max(sequence_number) FROM snapshot WHERE persistence_id = s.persistence_id))
+			(SELECT min(sequence_number) - 1 FROM public.event_journal WHERE persistence_id = s.persistence_id AND NOT deleted),
+			(SELECT max(sequence_number) FROM public.snapshot WHERE persistence_id = s.persistence_id))
 	GROUP BY s.persistence_id
 )
 SELECT s.persistence_id, s.sequence_number, s.created, s.snapshot_ser_manifest, s.snapshot_payload
-FROM snapshot s JOIN start ON start.persistence_id = s.persistence_id AND start.seq = s.sequence_number
+FROM public.snapshot s JOIN start ON start.persistence_id = s.persistence_id AND start.seq = s.sequence_number
 WHERE s.persistence_id LIKE 'Account|%'
 UNION ALL
 SELECT e.persistence_id, e.sequence_number, e.write_timestamp, e.event_ser_manifest, e.event_payload
-FROM event_journal e LEFT JOIN start ON start.persistence_id = e.persistence_id
+FROM public.event_journal e LEFT JOIN start ON start.persistence_id = e.persistence_id
 WHERE e.persistence_id LIKE 'Account|%' AND NOT e.deleted AND e.sequence_number > coalesce(start.seq, 0)
 ORDER BY 1, 2`
 

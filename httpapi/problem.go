@@ -2,10 +2,11 @@ package httpapi
 
 import (
 	"encoding/json"
-	"fmt"
 	"net/http"
 	"strconv"
 	"time"
+
+	"github.com/holdfast-go/holdfast/internal/encoding/clip"
 )
 
 // Problem is an error response as defined by RFC 9457. It implements error, so that helpers can
@@ -44,16 +45,14 @@ func (p *Problem) Error() string {
 	return text
 }
 
-// maxField limits the characters of Problem.Field in a response.
+// maxField limits the bytes of Problem.Field in a response.
 const maxField = 1000
 
 func (p Problem) withDefaults() Problem {
 	if p.Status < 400 || p.Status > 599 {
 		p.Status = http.StatusInternalServerError
 	}
-	if len(p.Field) > maxField { // the client has chosen the name
-		p.Field = fmt.Sprintf("%.*s", maxField, p.Field)
-	}
+	p.Field = clip.Text(p.Field, maxField) // the client has chosen the name
 	if p.Type == "" {
 		p.Type = "about:blank"
 	}

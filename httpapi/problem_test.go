@@ -75,3 +75,11 @@ func TestUnencodableValueReturns500(t *testing.T) {
 		t.Errorf("got %d %s, want a 500 problem", rec.Code, rec.Body)
 	}
 }
+
+func TestProblemShortensField(t *testing.T) {
+	w := httptest.NewRecorder()
+	httpapi.WriteProblem(w, httpapi.Problem{Status: 422, Field: strings.Repeat("x", 60_000)})
+	if w.Body.Len() > 2000 {
+		t.Errorf("got a response of %d bytes, want a short one", w.Body.Len())
+	}
+}

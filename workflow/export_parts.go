@@ -48,7 +48,8 @@ func (t *Type[I, O]) exportInParts(ctx context.Context, r sharding.Router, id st
 			data, sum = make([]byte, 0, part.Size), part.Sum
 			restarts++
 		}
-		if data = append(data, part.Text...); len(data) >= part.Size {
+		data = append(data, part.Text...)
+		if len(data) >= part.Size {
 			return data, nil
 		}
 	}

@@ -157,10 +157,12 @@ aws_tests() {
 		go test -count 1 -p 1 -tags aws -timeout 30m ./bootstrap/ecstask ./internal/chaos/onecs ./deploy/ecs
 }
 
-# Runs the benchmark comparison with Apache Pekko, which is installed from Maven Central. It takes about five
-# minutes.
+# Imports the journal of a real Apache Pekko service, and runs the benchmark comparison with Pekko, which is installed
+# from Maven Central. It takes about six minutes.
 step_pekko() {
 	debian javac default-jdk-headless
 	debian mvn maven
+	need_postgresql
+	go test -count=1 -tags pekko -timeout 30m -v ./examples/from-pekko
 	HOLDFAST_TEST_FSYNC=on with_postgresql go test -run '^$' -bench . -benchtime 1x -timeout 30m -v ./bench/pekko
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 	"testing"
 
 	"github.com/holdfast-go/holdfast"
@@ -97,6 +98,49 @@ func TestRetryWithOtherIncidentalHeaders(t *testing.T) {
 				}
 				request{"POST", fmt.Sprint(path, i, "-", j), asJSON, `{"by":1}`, 200, `{"n":1}`}.send(t, m, header...)
 			}
+		}
+	}
+}
+
+// In each case, # stands for a value that differs between attempts, and WHO for the user.
+func TestRetriesOfRealClients(t *testing.T) {
+	const mac = "5257a869e7ecebeda32affa62cdca3fa51cad7e77a0e56ff536d0ce8e108d8b#"
+	counters, count := newCounters()
+	n := nodeWith(t, nil, tallies, counters)
+	m := quietMux(n)
+	paths := append(addEachKind(m, n, "durable", add), addEachKind(m, n, "memory", count)...)
+
+	for name, header := range map[string][]string{
+		"request IDs":  {"X-Who", "WHO", "X-RequestID", "#", "X-Req-Id", "#", "X-Amzn-RequestId", "#", "Postman-Token", "#"},
+		"times":        {"X-One-Time-Token", "WHO", "X-Date", "#", "X-Request-Time", "#", "X-Sent-At", "#", "X-Client-Ts", "#"},
+		"counters":     {"X-Account", "WHO", "X-CloudTasks-TaskRetryCount", "#", "Upstash-Retried", "#", "X-Aws-Sqsd-Receive-Count", "#"},
+		"tracing":      {"X-Candidate", "WHO", "Elastic-Apm-Traceparent", "#", "Sw8", "#", "X-Instana-T", "#", "Ot-Tracer-Spanid", "#"},
+		"browser":      {"Cookie", "session=WHO; XSRF-TOKEN=#; _clsk=#; _hjSession_1=#", "X-Xsrf-Token", "#", "Rtt", "#"},
+		"balancers":    {"Cookie", "AWSELBAuthSessionCookie-0=WHO; AWSALBAPP-0=#; AWSELB=#; GCLB=#; BIGipServerpool=#", "Cf-Ipcity", "#"},
+		"DPoP":         {"Authorization", "DPoP WHO", "DPoP", "#"},
+		"HMAC":         {"X-Api-Key", "WHO", "X-Timestamp", "#", "X-Signature", mac},
+		"Stripe":       {"X-Who", "WHO", "Stripe-Signature", "t=#,v1=" + mac},
+		"RFC 9421":     {"Signature-Input", `sig1=("@path");created=#;keyid="WHO"`, "Signature", "sig1=:" + mac + ":"},
+		"key ID":       {"Date", "#", "Signature", `keyId="WHO",signature="` + mac + `"`},
+		"key header":   {"X-Timestamp", "#", "X-Signature-Key", "WHO-0123456789012345678901234567"},
+		"AWS":          {"Authorization", "AWS4-HMAC-SHA256 Credential=WHO/20270105/eu-west-1, Signature=" + mac, "X-Amz-Date", "#"},
+		"Digest":       {"Authorization", `Digest username="WHO", nonce="#", nc=#, cnonce="#", response="#"`},
+		"OAuth 1":      {"Authorization", `OAuth oauth_token="WHO", oauth_nonce="#", oauth_timestamp="#", oauth_signature="#"`},
+		"no time":      {"X-Signature", "WHO0123456789012345678901234567"},
+		"other scheme": {"X-Timestamp", "#", "Authorization", "Token t=WHO"},
+	} {
+		for i, path := range paths {
+			send := func(who, attempt string, status int, want string) {
+				filled := []string{keyHeader, "k"}
+				for _, text := range header {
+					filled = append(filled, strings.NewReplacer("WHO", who, "#", attempt).Replace(text))
+				}
+				url := fmt.Sprint(path, i, strings.ReplaceAll(name, " ", "-"))
+				request{"POST", url, asJSON, `{"by":1}`, status, want}.send(t, m, filled...)
+			}
+			send("anna", "1", 200, `{"n":1}`)
+			send("anna", "2", 200, `{"n":1}`)
+			send("ben", "3", 409, repeated)
 		}
 	}
 }

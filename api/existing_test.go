@@ -107,6 +107,15 @@ func TestKeyFieldPrecedesHeader(t *testing.T) {
 	request{"POST", "/x", asJSON, `{"by":2,"unit":"1"}`, 422, `"command-reused"`}.send(t, m)
 }
 
+func TestRequiredKeyMustNotBeEmpty(t *testing.T) {
+	m := newMux(t)
+	api.HandleFunc(m.WithOptions(api.Options{KeyField: "ref"}), "POST /body/{id}", book)
+	api.HandleFunc(m.WithOptions(api.Options{KeyField: "ref", Query: []string{"*"}}), "POST /query/{id}", book)
+	request{"POST", "/body/a", asJSON, `{"ref":"","by":1}`, 422, `"field":"ref"`}.send(t, m)
+	request{"POST", "/query/a?ref=&by=1", "", "", 422, `"field":"ref"`}.send(t, m)
+	request{"POST", "/query/a?ref=&by=1", "", "", 200, `{"n":1}`}.send(t, m, keyHeader, "k")
+}
+
 // A lost reply is retryable, because the request has a key.
 func TestKeyFieldMakesErrorRetryable(t *testing.T) {
 	m := newMux(t)

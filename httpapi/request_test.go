@@ -67,6 +67,7 @@ func TestBadBodiesAreRefused(t *testing.T) {
 		{name: "broken content type", body: "{}", contentType: "application/json; =", status: 415, code: "content-type", field: "Content-Type"},
 		{name: "unknown field", body: `{"to":"b","sum":5}`, status: 422, code: "field-unknown", field: "sum"},
 		{name: "unknown field within", body: `{"note":{"txt":"hi"}}`, status: 422, code: "field-unknown", field: "txt", says: "did you mean text?"},
+		{name: "UTF-16 without a byte-order mark", body: "{\x00}\x00", status: 400, code: "body-not-utf8", says: "not UTF-8"},
 		{name: "half an emoji", body: `{"to":"a\ud83d"}`, status: 400, code: "body-not-utf8", says: `half of a character, \ud83d`},
 		{name: "half an emoji in a name", body: `{"extra":{"\ude00":1}}`, status: 400, code: "body-not-utf8", says: `\ude00`},
 		{name: "text for a number", body: `{"amount":"5"}`, status: 422, code: "field-type", field: "amount", says: "JSON string, want a whole number of 64 bits"},

@@ -15,6 +15,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/holdfast-go/holdfast/bootstrap/discovery"
 	"github.com/holdfast-go/holdfast/internal/input/textfile"
@@ -74,7 +75,7 @@ func parse(raw []byte) ([]discovery.Target, error) {
 	for n, line := range textfile.Lines(raw) {
 		text, _, _ := strings.Cut(line, "#")
 		for item := range strings.SplitSeq(strings.Trim(text, ", \t"), ",") {
-			t, err := discovery.ParseTarget(strings.TrimSpace(item))
+			t, err := parseTarget(strings.TrimSpace(item))
 			if err != nil {
 				if len(errs) < 10 {
 					errs = append(errs, fmt.Errorf("line %d: %w", n, err))
@@ -95,4 +96,12 @@ func parse(raw []byte) ([]discovery.Target, error) {
 		return nil, err
 	}
 	return targets, nil
+}
+
+// parseTarget rejects the characters that result if text is appended to a file in another encoding.
+func parseTarget(text string) (discovery.Target, error) {
+	if strings.ContainsFunc(text, func(r rune) bool { return r > unicode.MaxASCII }) {
+		return discovery.Target{}, fmt.Errorf("%+.40q is not ASCII: correct the line, and save the file as UTF-8", text)
+	}
+	return discovery.ParseTarget(text)
 }

@@ -73,6 +73,16 @@ func TestErrorIdentifiesInvalidLines(t *testing.T) {
 	}
 }
 
+func TestMixedEncodingsAreRejected(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "nodes")
+	for _, appended := range []string{"\n", "10.0.0.2"} {
+		write(t, path, "\xff\xfea\x00\n\x00"+appended)
+		if got, err := at(t, path).Discover(t.Context()); err == nil || !strings.Contains(err.Error(), "save the file as UTF-8") {
+			t.Errorf("%q: got %v, %v, want an error about the encoding", appended, got, err)
+		}
+	}
+}
+
 func FuzzParse(f *testing.F) {
 	f.Add([]byte("10.0.0.1:9002\n# no\n[::1]:1\nhost"))
 	f.Add([]byte("a b\n:\n\x00"))

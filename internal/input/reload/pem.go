@@ -18,7 +18,8 @@ func watchPEM[T any](log *slog.Logger, parse func([][]byte) (T, error), names ..
 	files, err := Watch(log, parse, names...)
 	if errors.Is(err, textfile.ErrBinary) {
 		return nil, fmt.Errorf("%w, in PEM form. Convert a certificate with 'openssl x509 -inform der', a key with "+
-			"'openssl pkey -inform der', and a .p12 or .pfx file with 'openssl pkcs12 -nodes'", err)
+			"'openssl pkey -inform der', a .p12 or .pfx file with 'openssl pkcs12 -nodes', and a .p7b file with "+
+			"'openssl pkcs7 -inform der -print_certs'", err)
 	}
 	return files, err
 }

@@ -7,6 +7,8 @@ import (
 	"log/slog"
 	"net/http"
 	"strings"
+
+	"github.com/holdfast-go/holdfast/internal/wait"
 )
 
 // maxReason limits how many bytes of a response are kept as the reason.
@@ -35,7 +37,7 @@ func (d *Door) watchTarget(ctx context.Context, t *target) {
 			d.setReadiness(ctx, t, false, reason)
 		}
 
-		if !sleep(ctx, d.cfg.Interval) {
+		if !wait.Sleep(ctx, d.cfg.Interval) {
 			return
 		}
 	}

@@ -11,6 +11,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/holdfast-go/holdfast/internal/wait"
 )
 
 // Target is a node to which connections can be forwarded.
@@ -246,7 +248,7 @@ func (d *Door) Run(ctx context.Context) error {
 			// Running out of file descriptors and a client that has disconnected are both
 			// temporary.
 			d.cfg.Logger.WarnContext(ctx, "accepting a connection failed", slog.Any("err", err))
-			if !sleep(ctx, 10*time.Millisecond) {
+			if !wait.Sleep(ctx, 10*time.Millisecond) {
 				return nil
 			}
 			continue
@@ -256,17 +258,5 @@ func (d *Door) Run(ctx context.Context) error {
 			defer func() { <-slots }()
 			d.serve(ctx, conn)
 		})
-	}
-}
-
-// sleep waits for dur and reports whether ctx is still alive.
-func sleep(ctx context.Context, dur time.Duration) bool {
-	timer := time.NewTimer(dur)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }

@@ -20,7 +20,7 @@
 //	counters, hooks of sharding, cluster, remote, actor, journal
 //	   │ read on request                  │ spans of calls whose ctx is sampled
 //	   ▼                                  ▼
-//	Metrics ──▶ /metrics (Prometheus)   Tracing ──▶ the program's TracerProvider
+//	metrics ──▶ /metrics (Prometheus)   Tracing ──▶ the program's TracerProvider
 //	        └─▶ a Reader (OTLP, …)               └─▶ W3C trace context between nodes
 //
 // # Guarantees

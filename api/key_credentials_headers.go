@@ -19,7 +19,8 @@ func credentialsOf(r *http.Request, key, tenant string) string {
 			values = slices.DeleteFunc(strings.Split(strings.Join(values, ";"), ";"), isIncidentalCookie)
 		}
 		for _, value := range values {
-			if value = strings.TrimSpace(value); value != "" && value != key && value != tenant {
+			value = strings.TrimSpace(value)
+			if value != "" && value != key && value != tenant {
 				parts = append(parts, name+": "+withoutProof(r.Header, name, value))
 			}
 		}

@@ -26,6 +26,11 @@ type Move struct {
 	Amount int64 `json:"amount"`
 }
 
+// Correction is a command for operators. The tags limit the damage that a typo can do.
+type Correction struct {
+	Amount int64 `json:"amount" required:"true" minimum:"-10000" maximum:"10000"`
+}
+
 // Statement is the reply to commands and queries.
 type Statement struct {
 	Balance int64 `json:"balance"`
@@ -44,6 +49,9 @@ func (a Account) Move(m Move) ([]Posted, error) {
 	}
 	return []Posted{{m.Amount}}, nil
 }
+
+// Correct repairs a balance, even if that overdraws the account.
+func (a Account) Correct(c Correction) ([]Posted, error) { return []Posted{{c.Amount}}, nil }
 
 // Statement returns the reply.
 func (a Account) Statement() Statement { return Statement{a.Balance} }

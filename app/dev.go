@@ -21,17 +21,16 @@ const (
 	maxBasePort = 65535 - 100*maxDevNodes - 20
 )
 
-// devFlags are the standard flags of dev.
+// devFlags are the standard flags of dev. The help lists them in this order, so the common ones come first.
 type devFlags struct {
-	Nodes        int           `arg:"--nodes" help:"Number of nodes, from 1 to 9."`
-	Data         Path          `arg:"--data" default:"holdfast-data" help:"Directory for the journal. Its contents survive a restart."`
-	BasePort     int           `arg:"--base-port" default:"9000" help:"Port of the load balancer. Node i listens on this port +100i+1 (API), +100i+2 (management) and +100i+20 (cluster)."`
-	NoReplace    bool          `arg:"--no-replace" help:"Do not restart crashed nodes."`
-	ReplaceAfter time.Duration `arg:"--replace-after" default:"2s" help:"Delay before a crashed node is restarted."`
-	Watch        bool          `arg:"--watch" help:"Rebuild the program when its source changes, and replace the nodes one at a time."`
-	Verbose      bool          `arg:"--verbose" help:"Print the logs of all nodes instead of writing them to a file."`
-
-	AllowEntityCalls bool `arg:"--allow-entity-calls" help:"Allow 'holdfast entity call'."`
+	Watch            bool          `arg:"--watch" help:"Rebuild the program when its source changes, and replace the nodes one at a time."`
+	Verbose          bool          `arg:"--verbose" help:"Print the logs of all nodes instead of writing them to a file."`
+	Nodes            int           `arg:"--nodes" help:"Number of nodes, from 1 to 9."`
+	Data             Path          `arg:"--data" default:"holdfast-data" help:"Directory for the journal. Its contents survive a restart."`
+	BasePort         int           `arg:"--base-port" default:"9000" help:"Port of the load balancer. Node i listens on this port +100i+1 (API), +100i+2 (management) and +100i+20 (cluster)."`
+	AllowEntityCalls bool          `arg:"--allow-entity-calls" help:"Allow 'holdfast entity call'."`
+	NoReplace        bool          `arg:"--no-replace" help:"Do not restart crashed nodes."`
+	ReplaceAfter     time.Duration `arg:"--replace-after" default:"2s" help:"Delay before a crashed node is restarted."`
 
 	failoverFlags
 }

@@ -47,7 +47,7 @@ func TestInstallGuide(t *testing.T) {
 	cmd.Dir, cmd.Env = dir, append(os.Environ(), "ROOT="+root, "SERVER="+filepath.Join(dir, "server.git"))
 
 	out, err := cmd.CombinedOutput()
-	if got := strings.Count(string(out), "\tgithub.com/holdfast-go/holdfast\tv0.14.0\th1:"); err != nil || got != 2 {
+	if got := strings.Count(string(out), "\tgithub.com/holdfast-go/holdfast\tv0.15.0\th1:"); err != nil || got != 2 {
 		t.Errorf("got %d programs with the tagged version and %v, want 2:\n%s", got, err, out)
 	}
 }

@@ -100,7 +100,7 @@ func hasAffix(name string, has func(name, affix string) bool, affixes ...string)
 var (
 	// timeParameter matches the parameter of a signature that makes it differ in each attempt.
 	timeParameter = regexp.MustCompile(`(?i)(^|[ ,;])(t|ts|created|nonce|oauth_nonce)=`)
-	// proofParameter matches the parameters of a signature that say nothing about its signer.
+	// proofParameter matches the parameters of a signature that do not identify its signer.
 	proofParameter = regexp.MustCompile(`(?i)(^|[ ,;])` +
 		`(t|ts|created|expires|c?nonce|nc|response|mac|sig\d*|signature|[hv]\d|sha\d+|oauth_(nonce|signature|timestamp))=("[^"]*"|[^ ,;]*)`)
 	// bareProof matches a hash of at least 160 bits in hexadecimal or base64, with an optional version.

@@ -38,7 +38,7 @@ type failure struct {
 	condition bool
 	// throttled: the table was throttling requests when Config.Patience expired.
 	throttled bool
-	// timedOut: the last attempt had got no response when Config.Patience expired.
+	// timedOut: Config.Patience has expired, and an attempt or the wait for a slot has timed out.
 	timedOut bool
 	err      error
 }
@@ -92,7 +92,8 @@ func callWithTimeout[I, O any](ctx context.Context, s *Store, action string, in 
 	case slots <- struct{}{}:
 		defer func() { <-slots }()
 	case <-patience.Done():
-		return none, &failure{throttled: s.throttled.Load() > throttledBefore, err: fmt.Errorf("dynamodb:%s waited for one of %d requests in flight (Config.Concurrency): %w", action, cap(slots), contextError(patience))}
+		err := fmt.Errorf("dynamodb:%s waited for one of %d requests in flight (Config.Concurrency): %w", action, cap(slots), contextError(patience))
+		return none, &failure{throttled: s.throttled.Load() > throttledBefore, timedOut: true, err: err}
 	}
 
 	f := &failure{}
@@ -110,12 +111,13 @@ func callWithTimeout[I, O any](ctx context.Context, s *Store, action string, in 
 			slow = nil
 		}
 
+		f.timedOut = f.timedOut || errors.Is(err, context.DeadlineExceeded)
 		switch classify(err) {
 		case condition:
-			f.condition, f.err = true, err
+			f.condition, f.timedOut, f.err = true, false, err
 			return none, f
 		case refused:
-			f.err = withRemedy(action, s.cfg.Table, err)
+			f.timedOut, f.err = false, withRemedy(action, s.cfg.Table, err)
 			if errors.Is(f.err, ErrDenied) {
 				s.refreshClient(ctx)
 			}
@@ -133,7 +135,6 @@ func callWithTimeout[I, O any](ctx context.Context, s *Store, action string, in 
 
 		if !wait.Sleep(patience, retry.Next()) {
 			f.throttled = s.throttled.Load() > throttledBefore // it may have waited for its slot until now
-			f.timedOut = classify(err) == unanswered && errors.Is(err, context.DeadlineExceeded)
 			f.err = withRemedy(action, s.cfg.Table, errors.Join(slow, err, contextError(patience)))
 			return none, f
 		}

@@ -31,7 +31,8 @@ func toolFeatures() []feature {
 		usual int
 	}{{onPostgres, 1000}, {onSQLite, 1000}, {onDynamoDB, 40}} {
 		add := func(name string, use func(w *world, from string)) {
-			all = append(all, feature{"journal " + name + ", " + store.kind, store.usual, func(w *world, n int) { use(w, w.accounts(store.kind, n)) }})
+			onAccounts := func(w *world, n int) { use(w, w.accounts(store.kind, n)) }
+			all = append(all, feature{"journal " + name + ", " + store.kind, store.usual, onAccounts})
 		}
 		add("verify", func(w *world, from string) { w.measureTool("journal verify %s", from) })
 		add("inspect", func(w *world, from string) { w.measureTool("journal inspect %s", from) })

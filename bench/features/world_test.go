@@ -31,7 +31,7 @@ const token = "0123456789abcdef0123"
 // The kinds of stores.
 const onPostgres, onSQLite, onDynamoDB = "PostgreSQL", "SQLite", "DynamoDB"
 
-// shared has what all features use.
+// shared holds the resources of the whole run.
 type shared struct {
 	server    *pgtest.Server
 	dir, tool string

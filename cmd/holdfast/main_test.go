@@ -226,7 +226,7 @@ func TestExitCodes(t *testing.T) {
 		{"a simulation of another shape", "sbr simulate * --url " + broken, 1, "the response cannot be read"},
 		{"an answer without end", "members --url " + endless, 1, "is longer than"},
 		{"a node in no cluster", "sbr simulate * --url " + starting, 1, "this node is not in a cluster yet"},
-		{"members of a node in no cluster", "members --url " + starting, 0, "NODE"},
+		{"members of a node in no cluster", "members --url " + starting, 0, "not in a cluster yet"},
 
 		{"a partition that forgets somebody", "sbr simulate 1a|1b --url " + live, 2, "partition: 1706198c3965727e@127.0.0.1:23120 in zone eu-central-1c is not on any side"},
 		{"the same from a file", "sbr simulate 1a|1b --file " + recorded, 2, "partition: 1706198c3965727e@127.0.0.1:23120 in zone eu-central-1c is not on any side"},

@@ -2,7 +2,9 @@ package api
 
 import (
 	"context"
+	"net/http"
 	"slices"
+	"unicode/utf8"
 
 	"github.com/holdfast-go/holdfast/internal/wiring/services"
 	"github.com/holdfast-go/holdfast/persistence"
@@ -61,6 +63,25 @@ func (a addressable) check(ctx context.Context, entityType, id string, m *shardi
 		return nil
 	}
 	return &sharding.Error{Code: sharding.Malformed, Type: entityType, ID: id, Err: invalid}
+}
+
+// addressesExisting reports whether a request with an ID that checkID rejects is for an existing entity. Entities and
+// workflows can create one with any ID, and its data must not be out of reach.
+//
+//nolint:contextcheck,nolintlint // r has the context; the linter reads this at the callers
+func (m *Mux) addressesExisting(r *http.Request, rt *route, id string) bool {
+	if m.node == nil || m.node.Journal() == nil || !utf8.ValidString(id) {
+		return false
+	}
+	method := m.node.MethodOf(rt.entity, rt.name)
+	if method == nil {
+		return false
+	}
+
+	ctx, cancel := m.callContext(r)
+	defer cancel()
+	exists, err := addressable{mux: m}.exists(ctx, rt.entity, CallerOf(r.Context()).Scope(id), method)
+	return exists && err == nil
 }
 
 // exists reports whether an entity has stored data or, if its type is not durable, is in memory. m is one of its methods.

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/call/tenant"
 	"github.com/holdfast-go/holdfast/internal/remote"
 	"github.com/holdfast-go/holdfast/internal/testkit/shardtest"
 	"github.com/holdfast-go/holdfast/internal/wire"
@@ -80,6 +81,28 @@ func TestTimersKeepOrderAcrossMoves(t *testing.T) {
 		elapse(time.Minute)
 		b.want(w, want...)
 	})
+}
+
+// Without a store, only the transfer can show the next owner that the timers belong to a tenant.
+func TestTransferReportsTenants(t *testing.T) {
+	for _, known := range []bool{false, true} {
+		bubble(t, func(t *testing.T) {
+			b, nodes := newBells(), 0
+			w := newWorld(t, 2, func(c *sharding.Config) {
+				c.Tenants = new(tenant.Presence)
+				if nodes++; nodes == 1 && known {
+					c.Tenants.Note()
+				}
+			}, b.Type)
+			b.start(w, time.Minute)
+			w.MoveNow(tally0, w.Nodes[1])
+			elapse(2 * time.Minute)
+			b.want(w, 0)
+			if got := w.Nodes[1].HasTenants(); got != known {
+				t.Errorf("the next owner has tenants: got %v, want %v", got, known)
+			}
+		})
+	}
 }
 
 // A bubble has only one clock, so the test records a transfer in one bubble and delivers it in another.

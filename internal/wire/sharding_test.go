@@ -213,6 +213,7 @@ func TestHandWrittenTransfersReadLikeGeneratedOnes(t *testing.T) {
 	if err != nil || len(got) != 2 || string(got[0].ID) != "a" || string(got[0].State) != "state of a" || !bytes.Equal(got[1].Sum, sum[:]) {
 		t.Errorf("got %+v, %v, want both entities", got, err)
 	}
+	generated(t, []byte(TransferTenants), &shardingv1.Transfer{Tenants: true})
 }
 
 var testTimers = []Timer{

@@ -375,8 +375,10 @@ func (x *Callers) GetCallers() []*Callers_Caller {
 
 // Transfer has the states of entities when their owner gives up the shard.
 type Transfer struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Entities      []*Transfer_Entity     `protobuf:"bytes,1,rep,name=entities,proto3" json:"entities,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Entities []*Transfer_Entity     `protobuf:"bytes,1,rep,name=entities,proto3" json:"entities,omitempty"`
+	// The sender knows that the service has tenants. It precedes the entities.
+	Tenants       bool `protobuf:"varint,2,opt,name=tenants,proto3" json:"tenants,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -416,6 +418,13 @@ func (x *Transfer) GetEntities() []*Transfer_Entity {
 		return x.Entities
 	}
 	return nil
+}
+
+func (x *Transfer) GetTenants() bool {
+	if x != nil {
+		return x.Tenants
+	}
+	return false
 }
 
 // Reply answers a Request.
@@ -794,9 +803,10 @@ const file_proto_sharding_v1_sharding_proto_rawDesc = "" +
 	"\acallers\x18\x01 \x03(\v2$.holdfast.sharding.v1.Callers.CallerR\acallers\x1a.\n" +
 	"\x06Caller\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\x06R\x03run\x12\x12\n" +
-	"\x04name\x18\x02 \x01(\tR\x04name\"\xfe\x02\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\"\x98\x03\n" +
 	"\bTransfer\x12A\n" +
-	"\bentities\x18\x01 \x03(\v2%.holdfast.sharding.v1.Transfer.EntityR\bentities\x1a~\n" +
+	"\bentities\x18\x01 \x03(\v2%.holdfast.sharding.v1.Transfer.EntityR\bentities\x12\x18\n" +
+	"\atenants\x18\x02 \x01(\bR\atenants\x1a~\n" +
 	"\x06Entity\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\fR\x05state\x12\x10\n" +

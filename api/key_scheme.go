@@ -88,7 +88,7 @@ func (k *key) legacy(ctx context.Context, entityType string) (legacy, error) {
 		return legacy{}, err
 	}
 
-	// Release 14 always uses ownedIDs for a key with the prefix, without a reservation.
+	// Release 14 nodes: they always use ownedIDs for a key with the prefix, without a reservation.
 	kept, retention := strings.HasPrefix(k.text, journal.KeepPrefix), retentionOf(node)
 	if kept {
 		retention = max(retention, journal.KeepFor)

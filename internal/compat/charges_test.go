@@ -149,7 +149,7 @@ func (c *chargeClients) send(ctx context.Context, ref string) {
 
 	r, path := newChargeRequest(n.program == c.second, ref), fmt.Sprint("/accounts/", rand.IntN(chargeAccounts))
 	count := c.count(r.kind)
-	_, err := exchange(c.t, &c.client, n.service()+path+r.route, r.body) //nolint:contextcheck // the reply is awaited after ctx ends
+	_, err := exchange(c.t, &c.client, n.service()+path+r.route, r.body) //nolint:contextcheck // the reply is awaited after ctx is done
 
 	c.results.Lock()
 	defer c.results.Unlock()

@@ -1,4 +1,4 @@
-// Package clip shortens text. It drops a character that it would split, and other invalid bytes in a text that it cuts.
+// Package clip shortens text. It drops any character that it would split, and other invalid bytes in a string that it cuts.
 package clip
 
 import "strings"

@@ -303,7 +303,7 @@ func (w *World) Entities(entityType string) int {
 	return sum
 }
 
-// AwaitPledge implements sharding.Cluster. A world moves shards only after a session has ended, so no pledge is needed.
+// AwaitPledge implements sharding.Cluster. A world moves shards only after a session has expired, so no pledge is needed.
 func (*Node) AwaitPledge() {}
 
 // Overlap implements sharding.Cluster.

@@ -8,7 +8,7 @@ import (
 	"github.com/holdfast-go/holdfast/cluster/member"
 )
 
-// Elections has what is needed to detect an election.
+// Elections holds the sources and settings for detecting an election.
 type Elections struct {
 	Membership
 

@@ -20,7 +20,9 @@ import (
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal/archive"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
+	"github.com/holdfast-go/holdfast/persistence/persistencetest"
 	"github.com/holdfast-go/holdfast/persistence/projection"
+	"github.com/holdfast-go/holdfast/seal"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
@@ -240,6 +242,44 @@ func TestImportStartingState(t *testing.T) {
 			}
 		}
 	}, states)
+}
+
+// A repeated conversion seals the same bytes, even in another process, until the key is rotated.
+func TestImportSealedValues(t *testing.T) {
+	const mail = "eve@example.com"
+	type registered struct{ Mail seal.Sealed }
+	people := persistence.NewType("person", func(_, e registered) registered { return e })
+	persistence.Query(people, "read", func(r registered, _ struct{}) (registered, error) { return r, nil })
+
+	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Entities: []sharding.Entity{people}}, func(c *holdfasttest.Cluster) {
+		ctx, keyStore := c.Context(), seal.InJournal(memory.New())
+		importEve := func() (int64, error) {
+			sealed := faulttest.Must(seal.Seal(ctx, seal.New(keyStore, seal.Config{}), "eve", mail))
+			return persistence.Import(ctx, c, people, all([]persistence.Imported[registered]{
+				{ID: "eve", Seq: 1, Time: past, Events: []registered{{sealed}}},
+			}))
+		}
+		for _, want := range []int64{1, 0} {
+			if added, err := importEve(); added != want || err != nil {
+				c.Fatalf("added %d events, %v, want %d", added, err, want)
+			}
+		}
+
+		keys, stored := seal.New(keyStore, seal.Config{}), faulttest.Must(people.Load(ctx, c.Journal(), "eve")).State
+		if got, err := seal.Open[string](ctx, keys, stored.Mail); got != mail {
+			c.Errorf("opened %q, %v, want %q", got, err, mail)
+		}
+		if found := persistencetest.Find(c, mail, c.Journal()); len(found) > 0 {
+			c.Errorf("the journal has the plaintext in %v", found)
+		}
+
+		if err := keys.Rotate(ctx, "eve"); err != nil {
+			c.Fatal(err)
+		}
+		if added, err := importEve(); added != 0 || !errors.Is(err, persistence.ErrOtherEvents) {
+			c.Errorf("added %d events after a rotation, %v, want ErrOtherEvents", added, err)
+		}
+	})
 }
 
 func (b bank) counting(name string, start projection.Start, n *atomic.Int64) sharding.Entity {

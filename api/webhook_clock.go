@@ -9,6 +9,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/internal/call/once"
 	"github.com/holdfast-go/holdfast/internal/call/requestlog"
+	"github.com/holdfast-go/holdfast/internal/input/constraints"
 )
 
 // The ID of a signed function's command includes its request, because a redelivery may skip the finished items of a
@@ -71,7 +72,7 @@ func splitTimes(cmd command, started time.Time) (t timedRequest) {
 		if err != nil {
 			return timedRequest{}
 		}
-		v, _ := parseJSON(text)
+		v, _ := constraints.ParseJSON(text)
 		text, _ = json.Marshal(blank(v)) //nolint:errchkjson // it was decoded from JSON
 		t.shape = digest(t.shape, p.String(), string(text))
 	}

@@ -66,6 +66,7 @@ func mayIdentifyUser(header string) bool {
 		}
 	}
 	return !hasAffix(header, strings.HasSuffix, "-Invocation-Id", "-Req-Id", "-Request-Id", "-Request-Uuid", "-User-Agent") &&
+		!hasAffix(header, strings.HasSuffix, "-Delivery", "-Delivery-Id", "Message-Id", "Svix-Id", "Webhook-Id") &&
 		!hasAffix(header, strings.HasPrefix, "Cf-Ip", "Cloudfront-Is-", "X-Amzn-Tls-", "X-Cloudtasks-Task", "X-Instana-", "X-Newrelic-",
 			"X-Stainless-", "X-Vercel-Ip-")
 }

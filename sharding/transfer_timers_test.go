@@ -90,7 +90,8 @@ func TestTransferReportsTenants(t *testing.T) {
 			b, nodes := newBells(), 0
 			w := newWorld(t, 2, func(c *sharding.Config) {
 				c.Tenants = new(tenant.Presence)
-				if nodes++; nodes == 1 && known {
+				nodes++
+				if nodes == 1 && known {
 					c.Tenants.Note()
 				}
 			}, b.Type)

@@ -94,7 +94,7 @@ func Namings() []Naming {
 		},
 		{
 			// No node is left to report this. The alert reports it, and later so do the first nodes that start.
-			Fault: "all nodes die", Causes: []Kind{KillAll}, Test: "telemetry.TestPromtoolFiresOnlyExpectedAlerts", Within: minute,
+			Fault: "all nodes die", Causes: []Kind{KillAll}, Test: "internal/telemetry.TestPromtoolFiresOnlyExpectedAlerts", Within: minute,
 			Kinds: kinds(problems.AllStopped), Says: `all nodes of .* were down`, Do: `start the nodes`, Ends: ByItself, Brings: stopped,
 		},
 		{

@@ -23,5 +23,5 @@ func TestReferenceListsCatalog(t *testing.T) {
 		// The spaces are as in earlier releases, because programs read these columns.
 		rows = append(rows, []string{" " + pagetest.Code(m.Name) + " ", " " + pagetest.Code(m.Prometheus()) + " ", strings.Join(attributes, " "), strings.TrimSuffix(meaning, ".")})
 	}
-	pagetest.Keep(t, "..", "reference/metrics.md", "metrics", pagetest.Table(rows...), *update)
+	pagetest.Keep(t, "../..", "reference/metrics.md", "metrics", pagetest.Table(rows...), *update)
 }

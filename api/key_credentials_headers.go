@@ -45,9 +45,11 @@ func mayIdentifyUser(header string) bool {
 		return false
 	}
 	switch header {
-	case "Alt-Used", "Amz-Sdk-Request", "Digest", "Downlink", "Early-Data", "Ect", "Max-Forwards", "Postman-Token", "Proxy-Connection",
+	case "Alt-Used", "Amz-Sdk-Request", "Digest", "Downlink", "Early-Data", "Max-Forwards", "Postman-Token", "Proxy-Connection",
 		"Request-Context", "Rtt", "Save-Data", "Sw8", "X-Amz-Content-Sha256", "X-Dynatrace", "X-Envoy-Decorator-Operation",
 		"X-Envoy-Original-Path", "X-Forwarded-Prefix", "X-Original-Uri", "X-Requested-With":
+		return false
+	case "Ect": //nolint:misspell // the effective connection type
 		return false
 	case "Dpop", "X-Csrf-Token", "X-Csrftoken", "X-Xsrf-Token": // they only accompany a token or a cookie
 		return false

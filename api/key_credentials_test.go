@@ -268,7 +268,7 @@ func TestCommandThroughNodeWithoutNote(t *testing.T) {
 	m.Caller = byToken
 	api.HandleFunc(m, "POST /{id}", func(ctx context.Context, _ sharding.Router, id string, q change) (tally, error) {
 		if interrupt {
-			_, err := add.Ask(sharding.CommandID(t.Context(), "k"), n, id, q)
+			_, err := add.Ask(sharding.CommandID(t.Context(), "k"), n, id, q) //nolint:contextcheck // an unrelated context
 			return tally{}, errors.Join(err, errors.New("interrupted"))
 		}
 		return add.Ask(ctx, n, id, q)

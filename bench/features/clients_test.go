@@ -93,7 +93,7 @@ func (w *world) get(addr, path, accept string) io.Reader {
 	w.check(err)
 	r.Header.Set("Accept", accept)
 	r.Header.Set("Authorization", "Bearer "+token)
-	resp, err := http.DefaultClient.Do(r) //nolint:bodyclose // in Cleanup
+	resp, err := http.DefaultClient.Do(r)
 	w.check(err)
 	w.Cleanup(func() { _ = resp.Body.Close() })
 

@@ -185,7 +185,8 @@ func publish(w *world, n int) {
 			w.check(topic.Publish(w.Context(), nodes[0].PubSub(), i))
 		}
 		for _, s := range all {
-			for <-s.C() != messages-1 {
+			for last := -1; last != messages-1; {
+				last = <-s.C()
 			}
 		}
 	})

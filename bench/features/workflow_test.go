@@ -106,7 +106,7 @@ func managementPages(w *world, n int) {
 	flow := workflow.New("order", waits)
 	startAll(w, w.host(flow), flow, n)
 	w.measure(func() {
-		for _, path := range strings.Fields("workflows cluster/problems cluster/node cluster/placement cluster/shards metrics") {
+		for path := range strings.FieldsSeq("workflows cluster/problems cluster/node cluster/placement cluster/shards metrics") {
 			for range 10 {
 				w.check(drain(w.get(w.management, "/"+path, "application/json")))
 			}

@@ -297,11 +297,12 @@ func (c *entityCallCmd) preview(e *environment, call httpapi.EntityCall, token s
 	if err := json.Unmarshal(raw, &result); err != nil {
 		return fmt.Errorf("the response cannot be read: %w", err)
 	}
-	text := "Dry run: nothing was stored. The command would store " + cli.Count(len(result.Events), "event") + ".\n\n"
+	var text strings.Builder
+	fmt.Fprintf(&text, "Dry run: nothing was stored. The command would store %s.\n\n", cli.Count(len(result.Events), "event"))
 	for _, event := range result.Events {
-		text += entityEventText(event)
+		text.WriteString(entityEventText(event))
 	}
-	_, err = io.WriteString(e.stdout, text+"\nState:\n"+indent(valueText(result.State))+"\nReply:\n"+indent(valueText(result.Reply)))
+	_, err = io.WriteString(e.stdout, text.String()+"\nState:\n"+indent(valueText(result.State))+"\nReply:\n"+indent(valueText(result.Reply)))
 	return err
 }
 

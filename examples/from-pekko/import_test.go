@@ -38,13 +38,13 @@ func readReports(path string) (reports map[string]report) {
 }
 
 // compare checks an account and its statement against Pekko's report.
-func (want report) compare(t testing.TB, id string, account Account, lines []Line) {
+func (want report) compare(tb testing.TB, id string, account Account, lines []Line) {
 	var sum int64
 	for _, l := range lines {
 		sum += l.Cents
 	}
 	if account.Balance != want.Balance || sum != want.Balance {
-		t.Errorf("%s: got the balance %d and a statement over %d, want %d", id, account.Balance, sum, want.Balance)
+		tb.Errorf("%s: got the balance %d and a statement over %d, want %d", id, account.Balance, sum, want.Balance)
 	}
 
 	if len(want.Lines) > 0 && want.Lines[0].Seq > 1 && len(lines) > 0 {
@@ -55,7 +55,7 @@ func (want report) compare(t testing.TB, id string, account Account, lines []Lin
 		wanted = append(wanted, l.Line)
 	}
 	if !slices.Equal(lines, wanted) {
-		t.Errorf("%s: got the statement\n%v\nwant\n%v", id, lines, wanted)
+		tb.Errorf("%s: got the statement\n%v\nwant\n%v", id, lines, wanted)
 	}
 }
 

@@ -25,7 +25,7 @@ func TestJoinRefusalNamesDifferingSetting(t *testing.T) {
 		change func(*Config)
 		want   string
 	}
-	for _, cluster := range []struct {
+	for _, group := range []struct {
 		strategy sbr.Strategy
 		rows     []row
 	}{
@@ -63,11 +63,11 @@ func TestJoinRefusalNamesDifferingSetting(t *testing.T) {
 			{"role", with(sbr.LeaseMajority{Lease: "l"}), "sbr.role is not set here and core in the cluster"},
 		}},
 	} {
-		t.Run(cluster.strategy.Name(), func(t *testing.T) {
+		t.Run(group.strategy.Name(), func(t *testing.T) {
 			inBubble(t, func(t *testing.T, r *rig) {
-				r.change = func(c *Config) { roles(c); c.Strategy = cluster.strategy }
+				r.change = func(c *Config) { roles(c); c.Strategy = group.strategy }
 				first := r.form(1)[0]
-				for i, tt := range cluster.rows {
+				for i, tt := range group.rows {
 					n := r.boot(addr(20+i), tt.change)
 					err := n.Join(r.within(10*time.Second), []string{first.self.Addr})
 					var refused *RefusedError

@@ -20,8 +20,6 @@ import (
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 )
 
-var programs = []string{"demo-bank", "demo-chat", "holdfast"}
-
 // bin has the programs of this version that were built.
 var bin struct {
 	sync.Mutex

@@ -81,8 +81,12 @@ func TestHistoryWithKeysAndRejections(t *testing.T) {
 			key  string
 			move pouchMove
 		}{
-			{"r0", pouchMove{Amount: -1}}, {"a§scope", pouchMove{Amount: 10, Times: 2}}, {"", pouchMove{Amount: 5}},
-			{"r3", pouchMove{Amount: -99}}, {"b", pouchMove{Amount: 1}}, {"r4", pouchMove{Amount: -99}},
+			{"r0", pouchMove{Amount: -1}},
+			{"a§scope", pouchMove{Amount: 10, Times: 2}},
+			{"", pouchMove{Amount: 5}},
+			{"r3", pouchMove{Amount: -99}},
+			{"b", pouchMove{Amount: 1}},
+			{"r4", pouchMove{Amount: -99}},
 		} {
 			times = append(times, url.QueryEscape(time.Now().Format(time.RFC3339Nano)))
 			time.Sleep(time.Second)

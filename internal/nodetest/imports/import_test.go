@@ -211,7 +211,10 @@ func TestImportStopsAfterManyRejections(t *testing.T) {
 	b := newBank()
 	b.run(t, func(c *holdfasttest.Cluster) {
 		_, err := persistence.Import(c.Context(), c, b.accounts, func(yield func(record, error) bool) {
-			for i := 0; yield(record{ID: fmt.Sprint(i)}, nil); i++ {
+			for i := 0; ; i++ {
+				if !yield(record{ID: fmt.Sprint(i)}, nil) {
+					return
+				}
 			}
 		})
 		if err == nil || !strings.Contains(err.Error(), "stopped after 100") {

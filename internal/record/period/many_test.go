@@ -15,7 +15,7 @@ func TestCheckManyAgreesWithCheck(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer store.Close()
+	defer store.Close() //nolint:errcheck // a temporary store
 	token, err := store.Claim(t.Context(), journal.Shard{Type: "a"}, 1, 1, "test")
 	if err != nil {
 		t.Fatal(err)

@@ -105,6 +105,7 @@ func TestKernelReportsProcessorTimes(t *testing.T) {
 			case <-stop:
 				return
 			default:
+				runtime.Gosched()
 			}
 		}
 	})

@@ -7,7 +7,10 @@ package unicode15
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"fmt"
+	"strconv"
+	"strings"
 	"unicode"
 	"unicode/utf8"
 
@@ -42,3 +45,24 @@ func Appendf(b []byte, format string, args ...any) []byte {
 
 // Sprintf is like [Appendf], but returns a string.
 func Sprintf(format string, args ...any) string { return string(Appendf(nil, format, args...)) }
+
+// Sum returns the SHA-256 checksum of parts, formatted with the verb %q. A command with an idempotency key needs
+// several checksums, so Sum allocates nothing for short ASCII parts.
+func Sum(parts []string) [sha256.Size]byte {
+	text := append(make([]byte, 0, 256), '[')
+	for i, part := range parts {
+		if i > 0 {
+			text = append(text, ' ')
+		}
+		if isASCII(part) {
+			text = strconv.AppendQuote(text, part)
+		} else {
+			text = append(text, Sprintf("%q", part)...)
+		}
+	}
+	return sha256.Sum256(append(text, ']'))
+}
+
+func isASCII(s string) bool {
+	return !strings.ContainsFunc(s, func(r rune) bool { return r > unicode.MaxASCII })
+}

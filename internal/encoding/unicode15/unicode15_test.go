@@ -45,3 +45,16 @@ func TestAppendfKeepsPrefix(t *testing.T) {
 		t.Errorf("got %+q, want %+q", got, want)
 	}
 }
+
+func TestSumHashesQuotedParts(t *testing.T) {
+	ascii := make([]byte, unicode.MaxASCII+1)
+	for i := range ascii {
+		ascii[i] = byte(i)
+	}
+
+	for _, parts := range [][]string{nil, {""}, {"a b", "", `"c"`}, {string(ascii), string(ascii)}, {"é\u20c1", "\xff", "a"}} {
+		if got, want := Sum(parts), sha256.Sum256(Appendf(nil, "%q", parts)); got != want {
+			t.Errorf("Sum(%+q) = %x, want %x", parts, got, want)
+		}
+	}
+}

@@ -159,7 +159,7 @@ type fieldSchema struct {
 	// numbers applies to the elements if isList is set, and otherwise to the field itself.
 	numbers []numberRule
 	isList  bool
-	// others has all remaining keywords.
+	// others has all remaining keywords. It is nil if there are none.
 	others *jsonschema.Resolved
 }
 
@@ -177,6 +177,9 @@ func (s *fieldSchema) check(value any, sent []string) error {
 		if err := checkNumber(s.numbers, element, text); err != nil {
 			return err
 		}
+	}
+	if s.others == nil {
+		return nil
 	}
 	return s.others.Validate(value)
 }
@@ -200,6 +203,9 @@ func compile(f jsontype.Field) (*fieldSchema, error) {
 	}
 	if len(items) > 0 {
 		own["items"] = items
+	}
+	if len(own) == 0 {
+		return s, nil
 	}
 
 	text, err := json.Marshal(own)

@@ -28,12 +28,15 @@ func (e *entities) checkViews(ctx context.Context, r storewatch.Release) error {
 
 		// A view whose database is unavailable does not prevent the start; see prepareViews.
 		active, _ := view.Replaces(ctx)
-		change := shape.Change{Type: p.Name(), Value: "Version", Lost: []string{strconv.Itoa(active)}, Gained: []string{strconv.Itoa(p.Version())}}
+		change := shape.Change{
+			Type: p.Name(), Value: "Version", Lost: []string{strconv.Itoa(active)}, Gained: []string{strconv.Itoa(p.Version())},
+		}
 		if active == 0 || slices.ContainsFunc(r.Confirmed, func(c shape.Change) bool { return c.String() == change.String() }) {
 			continue
 		}
 		return fmt.Errorf("version %d of the view %q is not complete, and the program lacks the active version %d, so queries would miss rows. "+
-			"Keep version %[3]d, and query it, until 'holdfast views list' shows that version %[1]d is active. To accept missing rows, set %[4]s=%[5]s",
+			"Keep version %[3]d, and query it, until 'holdfast views list' shows that version %[1]d is active. "+
+			"To accept missing rows, set %[4]s=%[5]s",
 			p.Version(), p.Name(), active, shape.Variable, change)
 	}
 	return nil

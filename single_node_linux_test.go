@@ -82,7 +82,7 @@ func TestKilledSingleNodeIsReplacedImmediately(t *testing.T) {
 		if want := fmt.Sprint(i+1, " <nil>"); sum != want {
 			t.Fatalf("process %d: got sum %q, want %q:\n%s", i+1, sum, want, &said)
 		}
-		if strings.Contains(said.String(), "waiting until their sessions have ended") {
+		if strings.Contains(said.String(), "waiting until their sessions have expired") {
 			t.Errorf("process %d waited:\n%s", i+1, &said)
 		}
 	}

@@ -50,7 +50,8 @@ func (m *Mux) anonymize(r *http.Request) *http.Request {
 	}
 
 	m.warnAnonymized.Do(func() { //nolint:contextcheck // it uses the request's context
-		m.log().WarnContext(r.Context(), "browser credentials removed from a cross-site websocket handshake: add the origin to Mux.Origins if you trust it",
+		m.log().WarnContext(r.Context(),
+			"browser credentials removed from a cross-site websocket handshake: add the origin to Mux.Origins if you trust it",
 			slog.String("route", r.Pattern), slog.String("origin", r.Header.Get("Origin")))
 	})
 	r = r.Clone(context.WithValue(r.Context(), anonymizedKey{}, true))
@@ -100,7 +101,9 @@ func (m *Mux) supervise(next http.Handler) http.Handler {
 		}
 		if recheck != nil && recheck() != nil { // the first call has redeemed a one-time ticket
 			m.warnUnsupervised.Do(func() { //nolint:contextcheck // it uses the request's context
-				m.log().WarnContext(r.Context(), "connection cannot be revoked, because the caller's credentials work only once: redeem tickets in a middleware", slog.String("route", r.Pattern))
+				m.log().WarnContext(r.Context(),
+					"connection cannot be revoked, because the caller's credentials work only once: redeem tickets in a middleware",
+					slog.String("route", r.Pattern))
 			})
 			recheck = nil
 		}

@@ -194,7 +194,10 @@ func (s *service) contentRoutes() []route {
 	return []route{
 		{"GET", "/cluster/entities", s.readContents(s.listEntities, "type", "prefix", "after", "limit", "since", "until", "id", "sent"), true},
 		{"GET", "/cluster/entity", s.readContents(s.showEntity, "type", "id"), true},
-		{"GET", "/cluster/entity/history", s.readContents(s.entityHistory, "type", "id", "after", "limit", "since", "until", "newest", "state"), true},
+		{
+			"GET", "/cluster/entity/history",
+			s.readContents(s.entityHistory, "type", "id", "after", "limit", "since", "until", "newest", "state"), true,
+		},
 		{"POST", "/cluster/entity/calls", s.handleEntityCall, true},
 		{"POST", "/cluster/entity/previews", s.handleEntityPreview, true},
 	}

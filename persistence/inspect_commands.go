@@ -65,7 +65,9 @@ func (in *Inspector) Rejection(id string, c journal.Command) (r *sharding.Refusa
 //
 // It returns an error that wraps [errors.ErrUnsupported] unless m is a command whose function has no context. Such a
 // function has no way to call other entities, and must not have side effects.
-func (in *Inspector) Preview(ctx context.Context, id string, m *sharding.MethodDef, request any) (events []journal.Recorded, state, reply any, err error) {
+func (in *Inspector) Preview(
+	ctx context.Context, id string, m *sharding.MethodDef, request any,
+) (events []journal.Recorded, state, reply any, err error) {
 	command, _ := m.Invoke.(method)
 	if !command.pure {
 		return nil, nil, nil, errors.ErrUnsupported

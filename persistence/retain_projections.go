@@ -63,7 +63,9 @@ func (h *handled) run(ctx context.Context, entityType string, follow []bell.Unha
 
 // askProjections returns the time before which all projections have handled the events of a slice, with a margin for
 // clock skew. ok is false if one of them fails to respond.
-func askProjections(ctx context.Context, entityType string, follow []bell.Unhandled, slice int, timeout time.Duration, log *slog.Logger) (until time.Time, ok bool) {
+func askProjections(
+	ctx context.Context, entityType string, follow []bell.Unhandled, slice int, timeout time.Duration, log *slog.Logger,
+) (until time.Time, ok bool) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for _, f := range follow {

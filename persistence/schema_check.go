@@ -74,7 +74,8 @@ func (c typeCodec) matchesSnapshot(stored []byte, complete bool, state any) (boo
 func (ht *hostedType) logUnusableSnapshot(ctx context.Context, st journal.Stream, d jsondiff.Difference, err error) {
 	ht.loggedShape.Do(func() {
 		ht.log.InfoContext(ctx, "snapshots do not fit the state type, replaying events instead", slog.String("entity_type", ht.name), slog.String("entity_id", st.ID),
-			slog.String("unknown_fields", jsondiff.Names(d.MaskedUnknown())), slog.String("new_fields", jsondiff.Names(d.Masked(d.New))), slog.Any("error", err))
+			slog.String("unknown_fields", jsondiff.Names(d.MaskedUnknown())), slog.String("new_fields", jsondiff.Names(d.Masked(d.New))),
+			slog.Any("error", err))
 	})
 }
 
@@ -188,7 +189,8 @@ func mismatchError(what string, c shape.Change) error {
 
 // snapshotMismatchError is the error for a snapshot that can neither be read without a loss nor be replaced by a replay.
 func snapshotMismatchError(d jsondiff.Difference) error {
-	text := fmt.Sprintf("the snapshot, whose events were deleted, has %s, which this program does not know", jsondiff.Names(d.MaskedUnknown()))
+	text := fmt.Sprintf("the snapshot, whose events were deleted, has %s, which this program does not know",
+		jsondiff.Names(d.MaskedUnknown()))
 	if len(d.New) > 0 {
 		text += fmt.Sprintf(", and lacks %s: restore the field's JSON name", jsondiff.Names(d.Masked(d.New)))
 	}

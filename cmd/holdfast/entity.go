@@ -40,7 +40,8 @@ func (a entityArgs) unknownError(p *httpapi.Problem) error {
 	if strings.Contains(a.ID, "/") {
 		return usagef("%s", p.Detail)
 	}
-	return usagef("%s\nIf it belongs to a tenant, find its full ID with: holdfast entity list %s --id=%s", p.Detail, cli.Word(a.Type), cli.Word(a.ID))
+	return usagef("%s\nIf it belongs to a tenant, find its full ID with: holdfast entity list %s --id=%s",
+		p.Detail, cli.Word(a.Type), cli.Word(a.ID))
 }
 
 // read is like get, but converts the node's errors for the user.
@@ -148,7 +149,8 @@ func (c *entityListCmd) print(e *environment, raw []byte, page httpapi.EntityPag
 func listingHint(last httpapi.EntityPage, found int) string {
 	switch {
 	case last.Next != "" && last.Scanned:
-		return fmt.Sprintf("This store has no index of IDs, and only a part of it was scanned. To continue, add --all or --after=%s\n", cli.Word(last.Next))
+		return fmt.Sprintf("This store has no index of IDs, and only a part of it was scanned. To continue, add --all or --after=%s\n",
+			cli.Word(last.Next))
 	case last.Next != "":
 		return fmt.Sprintf("There may be more. To continue, add --all or --after=%s\n", cli.Word(last.Next))
 	case found == 0:
@@ -237,7 +239,8 @@ type entityCallCmd struct {
 
 // Help implements kong.HelpProvider.
 func (*entityCallCmd) Help() string {
-	return examples(`holdfast entity call order 4711 cancel '{}' --dry-run`, `holdfast entity call order 4711 cancel '{}' --reason 'ticket 812'`)
+	return examples(`holdfast entity call order 4711 cancel '{}' --dry-run`,
+		`holdfast entity call order 4711 cancel '{}' --reason 'ticket 812'`)
 }
 
 // Run implements the command.

@@ -119,7 +119,8 @@ func viewNotes(v *httpapi.ProjectionStatus) string {
 		b.WriteString("\nThe events below may be valid, and fail only because of that difference. Rebuild the view before you skip any.\n")
 	}
 	if v.Skipped > 0 && v.Defect == "" && v.Building == nil {
-		fmt.Fprintf(&b, "\n%s lacks the events that were skipped. When its handler can process them, build it again:\n  %s\n", viewName(v), rebuild)
+		fmt.Fprintf(&b, "\n%s lacks the events that were skipped. When its handler can process them, build it again:\n  %s\n",
+			viewName(v), rebuild)
 	}
 
 	for _, s := range v.Slices {

@@ -57,5 +57,7 @@ func (c *workflowsSignalCmd) Run(e *environment) error {
 		return usagef(`the value must be JSON, such as true, '{"amount": 5}' or '"text"': %v`, err)
 	}
 	id := cmp.Or(c.CommandID, "operator-"+strings.ToLower(rand.Text()))
-	return c.apply(e, "/cluster"+c.path(), httpapi.Remedy{Operation: "signal", Signal: c.Signal, Value: value, CommandID: id, Force: c.Force}, "--command-id="+cli.Word(id))
+	return c.apply(e, "/cluster"+c.path(),
+		httpapi.Remedy{Operation: "signal", Signal: c.Signal, Value: value, CommandID: id, Force: c.Force},
+		"--command-id="+cli.Word(id))
 }

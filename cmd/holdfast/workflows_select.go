@@ -54,7 +54,8 @@ func (s workflowSelection) forEach(e *environment, node *api, do func(e *environ
 
 	var errs []error
 	if silent > 0 {
-		errs = append(errs, fmt.Errorf("%s did not respond, so their workflows were not selected: repeat the command", cli.Count(silent, "node")))
+		errs = append(errs, fmt.Errorf("%s did not respond, so their workflows were not selected: repeat the command",
+			cli.Count(silent, "node")))
 	} else if len(ids) == 0 {
 		_, err = fmt.Fprintf(e.stdout, "No workflow of type %s is blocked or retrying for this reason.\n", s.Type)
 		return err

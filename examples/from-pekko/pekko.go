@@ -17,7 +17,7 @@ import (
 )
 
 // selectRecords reads the tables of Pekko Persistence JDBC. If an account's first events have been deleted, it starts with
-// the oldest snapshot that the remaining events continue. It names the schema because Holdfast also has a table "snapshot".
+// the oldest snapshot that the remaining events continue. The schema is explicit because Holdfast also has a table "snapshot".
 const selectRecords = `
 WITH start AS (
 	SELECT s.persistence_id, min(s.sequence_number) AS seq

@@ -4,7 +4,7 @@
 //  2. A pure package, or a pure file inside a shell, imports nothing that can do I/O, reads no clock and starts no goroutine.
 //  3. A third-party library with a home is imported only there, so that it can be replaced there.
 //  4. A test that a doc.go or a page of the manual cites exists (TestEveryCitedTestExists).
-//  5. The groups in internal are those of the tour, and no import crosses their boundaries (TestInternalGroups,
+//  5. The tour lists the groups in internal, and no import crosses their boundaries (TestInternalGroups,
 //     TestGroupBoundaries).
 //  6. Every exported top-level name is listed in testdata/names.txt, and public package comments mention no tests or
 //     mutexes (TestPublicSurface).

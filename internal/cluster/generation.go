@@ -80,7 +80,8 @@ func (c *Cluster) form(ctx context.Context, first bool) error {
 
 	c.log.InfoContext(ctx, "forming a new generation", slog.String("cluster", c.cfg.Cluster), slog.Uint64("generation", opts.generation))
 	if opts.held {
-		c.log.InfoContext(ctx, "nodes of an earlier cluster may still be serving, waiting until their sessions have ended", slog.Duration("at_most", sessionTiming(c.cfg.Timing).ExpireAfter()))
+		c.log.InfoContext(ctx, "nodes of an earlier cluster may still be serving, waiting until their sessions have expired",
+			slog.Duration("at_most", sessionTiming(c.cfg.Timing).ExpireAfter()))
 	}
 	opts.id, opts.lock = cmp.Or(c.ClusterID(), string(c.self.ID)), c.holdLock()
 	if err := c.startFirst(ctx, opts); err != nil {

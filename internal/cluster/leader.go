@@ -53,8 +53,8 @@ func newLeadership(c *Cluster, in *instance, term uint64) *leadership {
 
 	l := &leadership{
 		part: newPart(c, protocol.NewLeader(protocol.Rules{
-			Self: c.self.ID, Generation: in.genState, Sessions: sessionTiming(c.cfg.Timing), LostAfter: c.cfg.Timing.LostAfter, MoveTimeout: c.cfg.MoveTimeout,
-			Strategy: c.cfg.Strategy, Voters: rule, Store: c.cfg.Arbiter != nil,
+			Self: c.self.ID, Generation: in.genState, Sessions: sessionTiming(c.cfg.Timing), LostAfter: c.cfg.Timing.LostAfter,
+			MoveTimeout: c.cfg.MoveTimeout, Strategy: c.cfg.Strategy, Voters: rule, Store: c.cfg.Arbiter != nil,
 		}, now, silent...)),
 		raft: in.raft, term: term,
 		log:        c.log.With(slog.Uint64("generation", in.generation), slog.Uint64("term", term)),

@@ -175,7 +175,7 @@ func (c *Cluster) askPledge(ctx context.Context, to member.Node, round <-chan st
 
 	p := c.pledges
 	asked := time.Since(p.base)
-	// Release 14 nodes: they make no pledges, but do not confirm a refusal while the connection of this request is open.
+	// Release 14 nodes: they make no pledges, but do not confirm a crash while the connection of this request is open.
 	if _, err := c.transport.Ask(ctx, to, servicePledge, nil); err != nil && remote.AsError(err).Code != remote.CodeNoService {
 		return
 	}

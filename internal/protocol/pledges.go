@@ -42,8 +42,8 @@ func NeedsPledge(self member.NodeID, members []member.Member, leads bool, server
 	return others == 2
 }
 
-// Pledges records the pledges that a member has given, and the refusals that it has reported. It is not safe for
-// concurrent use.
+// Pledges records the pledges that a member has given, and the refused connections that it has reported. It is not
+// safe for concurrent use.
 type Pledges struct {
 	self    member.NodeID
 	session time.Duration
@@ -71,7 +71,7 @@ func NewPledges(self member.NodeID, session time.Duration) *Pledges {
 func withDrift(d time.Duration) time.Duration { return d + d/20 }
 
 // Give reports whether this member grants a pledge to a node, and if so records it. A member without a session grants
-// none, because it may have been removed, and would then not be asked to confirm a refusal.
+// none, because it may have been removed, and would then not be asked to confirm a crash.
 func (p *Pledges) Give(now time.Time, to member.NodeID, members []member.Member, hasSession bool) bool {
 	if !hasSession || p.hasReported(now, to) || !Knows(members, to) {
 		return false

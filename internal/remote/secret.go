@@ -61,7 +61,7 @@ func isLivenessProbe(h *remotev1.Hello) bool {
 }
 
 // introduce performs the caller's side of a handshake. exchange sends a hello and returns the reply. If the other node
-// is not acceptable, the returned welcome has a refusal.
+// is not acceptable, the returned welcome rejects it.
 func (e *Endpoint) introduce(h *remotev1.Hello, exchange func(*remotev1.Hello) (*remotev1.Welcome, error)) (*remotev1.Welcome, error) {
 	secrets := e.cfg.Secrets
 	if secrets == nil || isLivenessProbe(h) {

@@ -43,7 +43,7 @@ func TestChallengeNeedsFreshProof(t *testing.T) {
 	}
 }
 
-func TestBrokenHandshakeIsNoRefusal(t *testing.T) {
+func TestBrokenHandshakeIsNoRejection(t *testing.T) {
 	h := newUnboundEndpoint("a").hello("b", purposeLane)
 	h.Nonce = []byte("nonce")
 

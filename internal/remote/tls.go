@@ -136,7 +136,8 @@ func (e *Endpoint) noteHandshake(ctx context.Context, addr string, err error) {
 	}
 	if s.failures[addr].err == nil {
 		s.failures[addr] = tlsFailure{time.Now(), err}
-		e.log.WarnContext(ctx, "tls handshake failed: check the certificates of both nodes", slog.String("remote_addr", addr), slog.Any("error", err))
+		e.log.WarnContext(ctx, "tls handshake failed: check the certificates of both nodes",
+			slog.String("remote_addr", addr), slog.Any("error", err))
 	}
 }
 

@@ -49,7 +49,7 @@ type MetricsConfig struct {
 // maintain, and Metrics reads them each time /metrics is requested. A nil *Metrics is
 // valid and records nothing.
 type Metrics struct {
-	// registry holds the provider's metrics, and process holds those of Prometheus's own
+	// registry holds the provider's metrics, and process holds the metrics of Prometheus's own
 	// collectors.
 	registry, process *prometheus.Registry
 	// bridged lists the process metrics that are duplicated in provider for a Reader.
@@ -106,7 +106,10 @@ func (c *counts) labels(name string) map[string]int64 {
 
 // NewMetrics creates a node's metrics. Call [Metrics.Watch] once the node's components exist.
 func NewMetrics(c MetricsConfig) (*Metrics, error) {
-	m := &Metrics{registry: prometheus.NewRegistry(), process: prometheus.NewRegistry(), log: c.Logger, counts: counts{by: map[countKey]*atomic.Int64{}}}
+	m := &Metrics{
+		registry: prometheus.NewRegistry(), process: prometheus.NewRegistry(), log: c.Logger,
+		counts: counts{by: map[countKey]*atomic.Int64{}},
+	}
 	if m.log == nil {
 		m.log = slog.New(slog.DiscardHandler)
 	}
@@ -124,7 +127,8 @@ func NewMetrics(c MetricsConfig) (*Metrics, error) {
 
 	// A Reader gets only instruments, so with one, an instrument replaces the producer of the histogram of asks.
 	scrape := []exporter.Option{
-		exporter.WithRegisterer(m.registry), exporter.WithoutScopeInfo(), exporter.WithTranslationStrategy(otlptranslator.UnderscoreEscapingWithSuffixes),
+		exporter.WithRegisterer(m.registry), exporter.WithoutScopeInfo(),
+		exporter.WithTranslationStrategy(otlptranslator.UnderscoreEscapingWithSuffixes),
 	}
 	if c.Reader == nil {
 		scrape = append(scrape, exporter.WithProducer(asksProducer{m}))
@@ -182,7 +186,9 @@ type MeterProvider = metric.MeterProvider
 // createInstruments creates the catalog's instruments, except the histogram of asks.
 func (m *Metrics) createInstruments() error {
 	var errs []error
-	histograms := map[string]*metric.Float64Histogram{handoffDuration: &m.handoff, journalDuration: &m.journal, httpDuration: &m.http, socketMessageDuration: &m.message}
+	histograms := map[string]*metric.Float64Histogram{
+		handoffDuration: &m.handoff, journalDuration: &m.journal, httpDuration: &m.http, socketMessageDuration: &m.message,
+	}
 	for _, d := range Catalog() {
 		var err error
 		read := m.callbackFor(d)
@@ -192,9 +198,11 @@ func (m *Metrics) createInstruments() error {
 				*at, err = m.meter.Float64Histogram(d.Name, metric.WithUnit(d.Unit), metric.WithDescription(d.Help), buckets())
 			}
 		case Gauge:
-			_, err = m.meter.Float64ObservableGauge(d.Name, metric.WithUnit(d.Unit), metric.WithDescription(d.Help), metric.WithFloat64Callback(read))
+			_, err = m.meter.Float64ObservableGauge(d.Name,
+				metric.WithUnit(d.Unit), metric.WithDescription(d.Help), metric.WithFloat64Callback(read))
 		case Counter:
-			_, err = m.meter.Float64ObservableCounter(d.Name, metric.WithUnit(d.Unit), metric.WithDescription(d.Help), metric.WithFloat64Callback(read))
+			_, err = m.meter.Float64ObservableCounter(d.Name,
+				metric.WithUnit(d.Unit), metric.WithDescription(d.Help), metric.WithFloat64Callback(read))
 		}
 		if err != nil {
 			errs = append(errs, fmt.Errorf("observe: metric %s: %w", d.Name, err))

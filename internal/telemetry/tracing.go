@@ -97,7 +97,7 @@ func (t *Tracing) Execute(ctx context.Context, from calltrace.Context, e calltra
 	return ctx, func(err error) { finishSpan(span, err, callOutcome(err)) }
 }
 
-// callTrace is the span of a call, with those of its attempts.
+// callTrace is the span of a call, with a child span for each attempt.
 type callTrace struct {
 	t    *Tracing
 	ctx  context.Context //nolint:containedctx // the parent of the next spans

@@ -148,7 +148,7 @@ type TooLargeError struct {
 // Error implements error.
 func (e *TooLargeError) Error() string {
 	if e.What == eventCount {
-		return fmt.Sprintf("journal: an append of %d events is over the limit of %d: split it", e.Size, e.Limit)
+		return fmt.Sprintf("journal: an append of %d events exceeds the limit of %d: split it", e.Size, e.Limit)
 	}
 	return fmt.Sprintf("journal: %s of %d bytes is over the limit of %d: split it or store a reference", e.What, e.Size, e.Limit)
 }

@@ -14,7 +14,7 @@ type Tracer interface {
 	// returns nil. Most calls are not traced, so that path must be very cheap.
 	Call(ctx context.Context, c Call) Trace
 	// Execute starts a span on the node that runs the call. It returns the context to pass
-	// to the entity, and a function that ends the span. That function is called with the
+	// to the entity, and a function to finish the span. That function is called with the
 	// call's outcome, which is a *sharding.Error or nil.
 	Execute(ctx context.Context, from Context, e Execution) (inner context.Context, end func(err error))
 }

@@ -38,7 +38,9 @@ func (e entities) Call(ctx context.Context, c httpapi.EntityCall, decode func(re
 }
 
 // Preview implements httpapi.Entities. It runs this node's code on the stored state, and does not involve the owner.
-func (e entities) Preview(ctx context.Context, c httpapi.EntityCall, decode func(reflect.Type) (any, error)) (httpapi.EntityPreview, error) {
+func (e entities) Preview(
+	ctx context.Context, c httpapi.EntityCall, decode func(reflect.Type) (any, error),
+) (httpapi.EntityPreview, error) {
 	out := httpapi.EntityPreview{Events: []httpapi.EntityEvent{}}
 	t, err := e.beginRead(c.Type)
 	if err != nil {

@@ -32,7 +32,8 @@ func (e entities) History(ctx context.Context, q httpapi.EntityQuery) (httpapi.E
 	}
 	defer e.endRead()
 	if t.stored == nil {
-		return httpapi.EntityHistory{}, problem(http.StatusConflict, "not-stored", "entities of type %q exist only in memory and have no history", q.Type)
+		return httpapi.EntityHistory{}, problem(http.StatusConflict, "not-stored",
+			"entities of type %q exist only in memory and have no history", q.Type)
 	}
 
 	// An entity whose commands were all rejected does not exist, but those rejections are its history.

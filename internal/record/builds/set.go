@@ -36,7 +36,10 @@ func (s *Set) Ledger(store journal.Arbiter, t Type) *Ledger {
 
 	l := s.byType[t.Name]
 	if l == nil {
-		l = &Ledger{typ: t, store: store, changed: s.changed, turn: make(chan struct{}, 1), record: new(record), samples: samples{first: map[Stamp]chan struct{}{}}}
+		l = &Ledger{
+			typ: t, store: store, changed: s.changed, turn: make(chan struct{}, 1), record: new(record),
+			samples: samples{first: map[Stamp]chan struct{}{}},
+		}
 		s.byType[t.Name] = l
 	}
 	return l

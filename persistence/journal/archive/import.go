@@ -158,7 +158,8 @@ func (m *importer) importBatch(ctx context.Context, in *reader, b *batch) error 
 	case (len(b.Events) > 0 || b.Command != nil) && b.Time.IsZero():
 		return in.malformedError("stream %.200s/%.600s: the batch after event %d has no time", b.Type, b.ID, b.After)
 	case b.Command != nil && len(b.Command.Hash) != 16:
-		return in.malformedError("stream %.200s/%.600s: the hash of command %.300q has %d bytes, not 16", b.Type, b.ID, b.Command.ID, len(b.Command.Hash))
+		return in.malformedError("stream %.200s/%.600s: the hash of command %.300q has %d bytes, not 16",
+			b.Type, b.ID, b.Command.ID, len(b.Command.Hash))
 	}
 	m.footer.Batches++
 	return m.writeContents(ctx, b)

@@ -78,7 +78,8 @@ func (t *target) storeRows(ctx context.Context, rows []Cluster) error {
 			}
 			continue
 		}
-		if slices.Contains(mark.Carried(), row.Name) || shapes.IsRow(row.Name) || builds.IsRow(row.Name) || strings.HasPrefix(row.Name, mark.TenantsPrefix) {
+		if slices.Contains(mark.Carried(), row.Name) || shapes.IsRow(row.Name) || builds.IsRow(row.Name) ||
+			strings.HasPrefix(row.Name, mark.TenantsPrefix) {
 			if err := updateRow(ctx, t.s, row.Name, func(journal.Claim) journal.Claim { return journal.Claim{Owner: row.Owner} }); err != nil {
 				return err
 			}

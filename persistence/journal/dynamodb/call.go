@@ -92,7 +92,8 @@ func callWithTimeout[I, O any](ctx context.Context, s *Store, action string, in 
 	case slots <- struct{}{}:
 		defer func() { <-slots }()
 	case <-patience.Done():
-		err := fmt.Errorf("dynamodb:%s waited for one of %d requests in flight (Config.Concurrency): %w", action, cap(slots), contextError(patience))
+		err := fmt.Errorf("dynamodb:%s waited for one of %d requests in flight (Config.Concurrency): %w",
+			action, cap(slots), contextError(patience))
 		return none, &failure{throttled: s.throttled.Load() > throttledBefore, timedOut: true, err: err}
 	}
 

@@ -24,7 +24,8 @@ UNION ALL (
 	AND seq > coalesce((SELECT seq FROM holdfast.snapshot WHERE type = $1 AND pid = $2), 0) ORDER BY seq LIMIT 128
 )`
 	headsSQL = `
-SELECT w.n, h.* FROM (SELECT generate_subscripts($1::text[], 1), unnest($1::text[]), unnest($2::text[]), unnest($3::int8[])) AS w(n, type, pid, after)
+SELECT w.n, h.* FROM (SELECT generate_subscripts($1::text[], 1), unnest($1::text[]), unnest($2::text[]), unnest($3::int8[]))
+	AS w(n, type, pid, after)
 LEFT JOIN LATERAL (SELECT seq, payload FROM holdfast.snapshot WHERE type = w.type AND pid = w.pid OFFSET 0) s ON true,
 LATERAL (
 	SELECT s.seq, 0::int8, 0::int8, 0::int8, 0::int8, '', -1, CASE WHEN octet_length(s.payload) <= 65536 THEN s.payload END

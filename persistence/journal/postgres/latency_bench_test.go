@@ -14,7 +14,7 @@ import (
 
 // BenchmarkLatency measures a deposit at an ordinary rate, at which neither the nodes nor the server have a queue. It
 // compares durable states and api.Handle, as in the README's program, with the one-statement bank of BenchmarkBanks.
-// It then measures the processor time of an idle node. The target for the median is 1.4 times that of the other bank.
+// It then measures the processor time of an idle node. The target for the median is 1.4 times the other bank's median.
 func BenchmarkLatency(b *testing.B) {
 	const accounts, perSecond, rounds, turn, idle = 500, 100, 5, 4 * time.Second, 20 * time.Second
 	all := builds(b)

@@ -29,9 +29,7 @@ var (
 // The result can include streams without events, because [Store.Read] may add a marker item
 // to an empty stream.
 func (s *Store) ListStreams(ctx context.Context, after journal.Cursor, limit int) (journal.StreamPage, error) {
-	if limit <= 0 || limit > journal.MaxPage {
-		limit = journal.MaxPage
-	}
+	limit = bulk.PageLimit(limit)
 	page, err := s.scan(ctx, after, aws.Int32(int32(limit)))
 	return page.StreamPage, err
 }
@@ -53,7 +51,7 @@ func (s *Store) scan(ctx context.Context, after journal.Cursor, limit *int32) (b
 		number, pk, ok := strings.Cut(string(after), " ")
 		at, err := parsePosition(number)
 		if !ok || err != nil {
-			return bulk.Scanned{}, badCursor()
+			return bulk.Scanned{}, bulk.BadCursor()
 		}
 		in.ExclusiveStartKey, seen = key(pk, at), pk
 	}
@@ -113,14 +111,12 @@ func (s *Store) ListCommands(ctx context.Context, st journal.Stream, after journ
 	if err := st.Check(); err != nil {
 		return journal.CommandPage{}, err
 	}
-	if limit <= 0 || limit > journal.MaxPage {
-		limit = journal.MaxPage
-	}
+	limit = bulk.PageLimit(limit)
 
 	from := origin()
 	if after != "" {
 		if from, err = parsePosition(string(after)); err != nil {
-			return journal.CommandPage{}, badCursor()
+			return journal.CommandPage{}, bulk.BadCursor()
 		}
 	}
 
@@ -258,8 +254,4 @@ func (s *Store) Probe(ctx context.Context, entityType string, shards int) (bool,
 		return err
 	})
 	return found.Load(), err
-}
-
-func badCursor() error {
-	return &journal.InvalidError{Field: "cursor", Reason: "is none of this store: start from the empty one"}
 }

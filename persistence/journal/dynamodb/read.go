@@ -8,6 +8,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	sdk "github.com/aws/aws-sdk-go-v2/service/dynamodb"
 
+	"github.com/holdfast-go/holdfast/internal/record/bulk"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
@@ -23,9 +24,7 @@ func (s *Store) Read(ctx context.Context, st journal.Stream, after uint64, limit
 	if err := st.Check(); err != nil {
 		return journal.Page{}, err
 	}
-	if limit <= 0 || limit > journal.MaxPage {
-		limit = journal.MaxPage
-	}
+	limit = bulk.PageLimit(limit)
 
 	pk := streamKey(st)
 	for range maxRounds {

@@ -11,6 +11,7 @@ import (
 	sdk "github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
+	"github.com/holdfast-go/holdfast/internal/record/bulk"
 	"github.com/holdfast-go/holdfast/internal/wait"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
@@ -65,9 +66,7 @@ func (s *Store) Tail(ctx context.Context, slice journal.Slice, after journal.Off
 	if s.cfg.NoTail {
 		return journal.TailPage{}, &journal.InvalidError{Field: "slice", Reason: "cannot be followed: the store was opened with NoTail"}
 	}
-	if limit <= 0 || limit > journal.MaxPage {
-		limit = journal.MaxPage
-	}
+	limit = bulk.PageLimit(limit)
 
 	pieces, more, err := s.piecesFrom(ctx, slice, from)
 	if err != nil {

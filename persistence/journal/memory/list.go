@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/holdfast-go/holdfast/internal/record/bulk"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
@@ -26,7 +27,7 @@ func (s *Store) ListStreams(ctx context.Context, after journal.Cursor, limit int
 		var ok bool
 		from.typ, from.id, ok = strings.Cut(string(after), "\x00")
 		if !ok {
-			return journal.StreamPage{}, badCursor()
+			return journal.StreamPage{}, bulk.BadCursor()
 		}
 	}
 
@@ -36,7 +37,7 @@ func (s *Store) ListStreams(ctx context.Context, after journal.Cursor, limit int
 		if compare(k, from) <= 0 {
 			continue
 		}
-		if len(page.Streams) == pageLimit(limit) {
+		if len(page.Streams) == bulk.PageLimit(limit) {
 			page.More = true
 			break
 		}
@@ -77,7 +78,7 @@ func (s *Store) ListCommands(ctx context.Context, st journal.Stream, after journ
 		seq, id, ok := strings.Cut(string(after), " ")
 		n, err := strconv.ParseUint(seq, 10, 64)
 		if !ok || err != nil {
-			return journal.CommandPage{}, badCursor()
+			return journal.CommandPage{}, bulk.BadCursor()
 		}
 		from.Seq, from.ID = n, id
 	}
@@ -94,7 +95,7 @@ func (s *Store) ListCommands(ctx context.Context, st journal.Stream, after journ
 		if compare(c, from) <= 0 {
 			continue
 		}
-		if len(page.Commands) == pageLimit(limit) || size > journal.MaxPageBytes {
+		if len(page.Commands) == bulk.PageLimit(limit) || size > journal.MaxPageBytes {
 			page.More = true
 			break
 		}
@@ -119,15 +120,4 @@ func (s *Store) ListRows(ctx context.Context) ([]string, error) {
 		return nil, err
 	}
 	return slices.Sorted(maps.Keys(s.claims)), nil
-}
-
-func pageLimit(limit int) int {
-	if limit <= 0 || limit > journal.MaxPage {
-		return journal.MaxPage
-	}
-	return limit
-}
-
-func badCursor() error {
-	return &journal.InvalidError{Field: "cursor", Reason: "is none of this store: start from the empty one"}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/holdfast-go/holdfast/internal/record/bulk"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
@@ -48,9 +49,9 @@ WHERE before <= $6 ORDER BY seq, id`
 func (s *Store) ListStreams(ctx context.Context, after journal.Cursor, limit int) (journal.StreamPage, error) {
 	typ, id, ok := strings.Cut(string(after), "\x00")
 	if !ok && after != "" {
-		return journal.StreamPage{}, badCursor()
+		return journal.StreamPage{}, bulk.BadCursor()
 	}
-	limit = pageLimit(limit)
+	limit = bulk.PageLimit(limit)
 	var page journal.StreamPage
 	err := s.withReadConn(ctx, "list streams", func(ctx context.Context, conn *pgxpool.Conn) error {
 		var st journal.Stream
@@ -90,11 +91,11 @@ func (s *Store) ListCommands(ctx context.Context, st journal.Stream, after journ
 		seq, id, ok := strings.Cut(string(after), " ")
 		n, err := strconv.ParseInt(seq, 10, 64)
 		if !ok || err != nil {
-			return journal.CommandPage{}, badCursor()
+			return journal.CommandPage{}, bulk.BadCursor()
 		}
 		fromSeq, fromID = n, id
 	}
-	limit = pageLimit(limit)
+	limit = bulk.PageLimit(limit)
 	return s.commandPage(ctx, limit, listCommandsSQL, st.Type, st.ID, fromSeq, fromID, limit+1, journal.MaxPageBytes)
 }
 
@@ -141,8 +142,4 @@ func (s *Store) ListRows(ctx context.Context) (names []string, err error) {
 		return err
 	})
 	return names, err
-}
-
-func badCursor() error {
-	return &journal.InvalidError{Field: "cursor", Reason: "is none of this store: start from the empty one"}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/holdfast-go/holdfast/internal/record/bulk"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
@@ -34,7 +35,7 @@ func (s *Store) TailSlices(ctx context.Context, entityType string, after map[int
 	if err != nil || len(after) == 0 {
 		return nil, err
 	}
-	limit = pageLimit(limit)
+	limit = bulk.PageLimit(limit)
 	pages := make(map[int]journal.TailPage, len(after))
 	for index, offset := range after {
 		pages[index] = journal.TailPage{Next: offset}

@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/holdfast-go/holdfast/internal/record/bulk"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
@@ -64,7 +65,7 @@ func (s *Store) tail(ctx context.Context, sql string, slice journal.Slice, after
 	if err := errors.Join(slice.Check(), offsetErr); err != nil {
 		return journal.TailPage{}, nil, err
 	}
-	limit = pageLimit(limit)
+	limit = bulk.PageLimit(limit)
 	page := journal.TailPage{Next: after}
 	var row tailRow
 	err := s.withTailConn(ctx, "tail", func(ctx context.Context, conn *pgxpool.Conn) error {

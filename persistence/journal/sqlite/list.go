@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/record/bulk"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
@@ -38,11 +39,9 @@ func (s *Store) ListStreams(ctx context.Context, after journal.Cursor, limit int
 	}
 	typ, id, ok := strings.Cut(string(after), "\x00")
 	if !ok && after != "" {
-		return journal.StreamPage{}, badCursor()
+		return journal.StreamPage{}, bulk.BadCursor()
 	}
-	if limit <= 0 || limit > journal.MaxPage {
-		limit = journal.MaxPage
-	}
+	limit = bulk.PageLimit(limit)
 
 	var page journal.StreamPage
 	for {
@@ -77,13 +76,11 @@ func (s *Store) ListCommands(ctx context.Context, st journal.Stream, after journ
 		fromSeq, seqErr = strconv.ParseInt(seq, 10, 64)
 		fromOrd, ordErr = strconv.ParseInt(ord, 10, 64)
 		if errors.Join(seqErr, ordErr) != nil {
-			return journal.CommandPage{}, badCursor()
+			return journal.CommandPage{}, bulk.BadCursor()
 		}
 	}
 
-	if limit <= 0 || limit > journal.MaxPage {
-		limit = journal.MaxPage
-	}
+	limit = bulk.PageLimit(limit)
 	return s.commandPage(ctx, limit, listCommands, st.Type, st.ID, fromSeq, fromOrd, limit+1)
 }
 
@@ -165,8 +162,4 @@ func (s *Store) Holds(ctx context.Context, entityType string) (held bool, err er
 		return false, s.queryError(ctx, "look for events", err)
 	}
 	return held, nil
-}
-
-func badCursor() error {
-	return &journal.InvalidError{Field: "cursor", Reason: "is none of this store: start from the empty one"}
 }

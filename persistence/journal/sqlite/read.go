@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/record/bulk"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
@@ -92,9 +93,7 @@ func (s *Store) Read(ctx context.Context, st journal.Stream, after uint64, limit
 	if err := errors.Join(s.checkUsable(), st.Check()); err != nil {
 		return journal.Page{}, err
 	}
-	if limit <= 0 || limit > journal.MaxPage {
-		limit = journal.MaxPage
-	}
+	limit = bulk.PageLimit(limit)
 
 	// Two more rows: one shows whether there are more events, and one may be a tombstone.
 	rows, err := s.read.events.QueryContext(ctx, st.Type, st.ID, int64(min(after, math.MaxInt64)), limit+2)

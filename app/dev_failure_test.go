@@ -46,7 +46,7 @@ func TestDevReportsExitOfReadyNode(t *testing.T) {
 		-1: "node-1 died; restarted as pid 2\n",
 		0:  "node-1 stopped; restarted as pid 2\n",
 		15: "node-1 lost its store and stopped; restarted as pid 2\n  shop: the cause (see LOG)\n",
-		17: "node-1 was replaced by a newer generation of the cluster and stopped; restarted as pid 2\n" +
+		17: "node-1 was replaced by a newer cluster and stopped; restarted as pid 2\n" +
 			"  shop: the cause (see LOG)\n  " + sharedStoreHint + "\n",
 	} {
 		t.Run(fmt.Sprint(code), func(t *testing.T) {

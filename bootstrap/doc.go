@@ -40,8 +40,8 @@
 //
 // This package alone does not prevent two nodes with different discovery results from both
 // trying to form a cluster. The claim row in the store lets only one succeed; the other
-// gets [ErrClaimed] and joins. Package cluster tests this with the claim row and without
-// it. Without a store, set RequiredContactPoints to the size of the initial deployment.
+// gets [ErrClaimed] and joins. Without a store, set RequiredContactPoints to the size of
+// the initial deployment.
 //
 // # Failure handling
 //

@@ -39,7 +39,7 @@ type Operator interface {
 
 // Order is an admin operation, such as cordoning a node or moving a shard.
 type Order struct {
-	// Kind is the operation's name in package cluster, such as "cordon-node" or "move-shard".
+	// Kind is the operation's name, such as "cordon-node" or "move-shard".
 	Kind string
 	// Node is the target member, or the destination of a shard.
 	Node member.NodeID

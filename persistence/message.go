@@ -20,7 +20,7 @@ import (
 //
 // downcast encodes a value in the older format, and upcast decodes it. To avoid losing
 // data, downcast may add fields that the older format did not have. The previous release
-// ignores the added fields.
+// ignores such a field in a reply. A request that sets one waits for a node that knows it.
 //
 // If downcast returns an error or loses data, the value is written in the current format
 // instead. The previous release rejects such a message, and package persistencetest reports

@@ -10,8 +10,8 @@
 //
 // # Where to start
 //
-//   - Choose a subpackage: static, file, dns, ecs, cloudmap or kubernetes.
-//     Package open selects one from a string, and aggregate combines them.
-//   - To write your own, implement [Discovery] and test it with package
-//     discoverytest.
+//   - Choose a subpackage: static, file, dns, ecs or kubernetes. Package open
+//     selects one from a string, and also supports AWS Cloud Map. Package
+//     aggregate combines them.
+//   - To write your own, implement [Discovery].
 package discovery

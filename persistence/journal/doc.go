@@ -56,7 +56,7 @@
 //     record. An append that repeats a recorded id changes nothing and returns the record,
 //     I9 ("a duplicate command returns the record").
 //  5. Each Append is atomic, and succeeds or fails independently of the other appends in
-//     its batch ("a refused append leaves its group alone").
+//     its batch ("a refused append leaves its group alone"). Only its Alias may be stored separately.
 //  6. The claim row records which generation of the cluster may run. Only one of several
 //     concurrent swaps of that row succeeds, I6 ("concurrent swaps of the claim row have one
 //     winner").
@@ -74,6 +74,7 @@
 // Implement [Journal], and test it with journaltest.Run. These interfaces are optional:
 //
 //   - [Transactor] is needed for transactions.
+//   - [Renewer] extends the life of a command record, and is recommended.
 //   - [Loader] is for a store that can read a snapshot and its events in one request.
 //   - [IDLister] is needed for the command "holdfast entity list".
 //

@@ -121,7 +121,7 @@ func (e *ForeignError) Error() string {
 const maxSwaps = 10
 
 // RecordOwner records cluster as the owner of some entity types. shards maps the name of each type
-// to its number of shards. If any of the types belongs to another cluster, Own writes
+// to its number of shards. If any of the types belongs to another cluster, RecordOwner writes
 // nothing and returns a *ForeignError for each such type. Any other error comes from the
 // store.
 //
@@ -276,7 +276,7 @@ func hasEvents(ctx context.Context, s Journal, entityType string, shards int) (b
 
 // Holder is implemented by a store that can quickly list its clusters and entity types, and
 // quickly check whether a type has events. [RecordOwner] needs that check. If the store is neither
-// a Holder nor a [Prober], Own must read the type's slices to look for an event.
+// a Holder nor a [Prober], RecordOwner must read the type's slices to look for an event.
 type Holder interface {
 	Lister
 	// Holds reports whether the store has any event of the entity type.

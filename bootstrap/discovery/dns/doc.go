@@ -20,6 +20,6 @@
 // Route 53 and Cloud Map return at most eight addresses, chosen at random. New
 // nodes can still join a larger cluster, because finding one member is enough.
 // Only the initial start may take longer, until every node has appeared in a
-// response. The discovery logs one warning about this. Packages ecs and cloudmap
-// do not have this limit.
+// response. The discovery logs one warning about this. The sources ecs and cloudmap
+// of package open do not have this limit.
 package dns

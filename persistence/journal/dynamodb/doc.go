@@ -23,10 +23,10 @@
 //	    +------+ +--------+ +-------+ +------+
 //	  token at the bottom; last item = next position
 //
-// An Append is one conditional PutItem. It writes one item with the packed events, the command's
-// record and the snapshot. The item's position, which is its sort key (sk), has two parts: the
-// sequence number of its first event, and a counter that distinguishes items with the same
-// sequence number.
+// An Append is one conditional PutItem, plus another if it has an alias. It writes one item with the
+// packed events, the command's record and the snapshot. The item's position, which is its sort key
+// (sk), has two parts: the sequence number of its first event, and a counter that distinguishes
+// items with the same sequence number.
 //
 // The position depends only on the previous item, so all writers that know the last item of a
 // stream compete for the same key. The put requires that the key has no item yet, so only one
@@ -121,7 +121,7 @@
 //
 // # Command records
 //
-// A command record expires after Config.Retention, by the time in DynamoDB's responses, so the clocks
+// A command record expires after [Store.Retention], by the time in DynamoDB's responses, so the clocks
 // of nodes do not matter. The period starts when the record is written, even if it is copied from
 // another store.
 //

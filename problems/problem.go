@@ -150,7 +150,7 @@ type Report struct {
 	Expiries []Expiry `json:"expiries,omitempty"`
 	// Memory describes the memory use of each node that has reported it.
 	Memory []NodeMemory `json:"memory,omitempty"`
-	// Releases has the version of the Holdfast module on each member that responded, by node ID. The version is
+	// Releases describes the release and version of Holdfast on each member that responded, by node ID. The text is
 	// empty if the member does not report it.
 	Releases map[string]string `json:"releases,omitempty"`
 }

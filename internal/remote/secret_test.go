@@ -55,7 +55,7 @@ func TestBrokenHandshakeIsNoRejection(t *testing.T) {
 
 func TestOnlyAdjacentReleasesConnect(t *testing.T) {
 	h := newUnboundEndpoint("a").hello("b", purposeLane)
-	for other, want := range map[uint32]bool{release - 2: false, 0: true, release: true, release + 1: true, release + 2: false} {
+	for other, want := range map[uint32]bool{Release - 2: false, 0: true, Release: true, Release + 1: true, Release + 2: false} {
 		h.Release = other
 		w := newUnboundEndpoint("b").checkHello(h)
 		if got := w.GetRefusal() == ""; got != want || (!got && !strings.Contains(w.GetText(), "one release at a time")) {

@@ -2,18 +2,23 @@ package diagnosis
 
 import (
 	"cmp"
+	"fmt"
 	"runtime/debug"
 	"sync"
+
+	"github.com/holdfast-go/holdfast/internal/remote"
 )
 
-// release returns the version of the Holdfast module in this program.
+// release returns the number of Holdfast's release, and the version of its module if it has one. A clone has no version.
 var release = sync.OnceValue(func() string { //nolint:gochecknoglobals // a constant
+	number := fmt.Sprint("release ", remote.Release)
 	if info, ok := debug.ReadBuildInfo(); ok {
 		for _, m := range append(info.Deps, &info.Main) {
-			if version := cmp.Or(m.Replace, m).Version; m.Path == "github.com/holdfast-go/holdfast" && version != "" {
-				return version
+			version := cmp.Or(m.Replace, m).Version
+			if m.Path == "github.com/holdfast-go/holdfast" && version != "" && version != "(devel)" {
+				return number + " (" + version + ")"
 			}
 		}
 	}
-	return "(devel)"
+	return number
 })

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
+	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
 // newCrowd returns a crowd of callers on a machine with a number of idle processors. It must run in virtual time.
@@ -74,6 +75,24 @@ func TestPacedGroupStartsWhenFull(t *testing.T) {
 			t.Errorf("got %d jobs after %v, want %d after 1ms", len(group), time.Since(started), pacedGroup)
 		}
 	})
+}
+
+// A load tries only once to open a lane. If none was free, the lane that finishes first must read it, because the other
+// one may hang.
+func TestPacedLaneStaysForLateLoad(t *testing.T) {
+	for waited, want := range map[time.Duration]bool{time.Millisecond: false, time.Second: true} {
+		synctest.Test(t, func(t *testing.T) {
+			store := &Store{cfg: Config{}.WithDefaults()}
+			l := &loader{store: store, busy: 2, lanes: 2, pace: delayedPace(newCrowd(64, 0), time.Millisecond)}
+			go func() { _ = l.read(t.Context(), journal.Stream{}, 0, nil, nil) }() // ends with the test
+
+			started := time.Now()
+			time.Sleep(waited)
+			if got := l.keepLane(started); got != want {
+				t.Errorf("keepLane = %v after a load has waited for %v, want %v", got, waited, want)
+			}
+		})
+	}
 }
 
 func TestPacingStopsWithFreeProcessors(t *testing.T) {

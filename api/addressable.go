@@ -58,30 +58,42 @@ func (a addressable) check(ctx context.Context, entityType, id string, m *shardi
 	case sharding.CodeOf(err) == sharding.Malformed:
 		return err
 	case err != nil:
-		return sharding.Errorf(sharding.Unavailable, "check whether the entity exists: %s", err.Error()) // the command has not run
+		return existenceError(err)
 	case exists:
 		return nil
 	}
 	return &sharding.Error{Code: sharding.Malformed, Type: entityType, ID: id, Err: invalid}
 }
 
-// addressesExisting reports whether a request with an ID that checkID rejects is for an existing entity. Entities and
-// workflows can create one with any ID, and its data must not be out of reach.
+// checkRouteID is like checkID, but accepts the ID of an existing entity. Entities and workflows can create one with any
+// ID, and its data must not be out of reach.
 //
 //nolint:contextcheck,nolintlint // r has the context; the linter reads this at the callers
-func (m *Mux) addressesExisting(r *http.Request, rt *route, id string) bool {
-	if m.node == nil || m.node.Journal() == nil || !utf8.ValidString(id) {
-		return false
+func (m *Mux) checkRouteID(r *http.Request, rt *route, id string) error {
+	invalid := checkID(id)
+	if invalid == nil || m.node == nil || m.node.Journal() == nil || !utf8.ValidString(id) {
+		return invalid
 	}
+	id = CallerOf(r.Context()).Scope(id)
 	method := m.node.MethodOf(rt.entity, rt.name)
-	if method == nil {
-		return false
+	if method == nil || m.streamOf(rt.entity, id).Check() != nil {
+		return invalid
 	}
 
 	ctx, cancel := m.callContext(r)
 	defer cancel()
-	exists, err := addressable{mux: m}.exists(ctx, rt.entity, CallerOf(r.Context()).Scope(id), method)
-	return exists && err == nil
+	switch exists, err := (addressable{mux: m}).exists(ctx, rt.entity, id, method); {
+	case err != nil && sharding.CodeOf(err) != sharding.Malformed:
+		return existenceError(err)
+	case exists:
+		return nil
+	}
+	return invalid
+}
+
+// existenceError does not wrap the error of the check, because the command itself has not run.
+func existenceError(err error) error {
+	return sharding.Errorf(sharding.Unavailable, "check whether the entity exists: %s", err.Error())
 }
 
 // exists reports whether an entity has stored data or, if its type is not durable, is in memory. m is one of its methods.

@@ -66,11 +66,19 @@ func TestFunctionWithUnreachableID(t *testing.T) {
 				want(http.StatusBadRequest, name, to)
 			}
 		}
-		for path, status := range map[string]int{"/accounts/old%20": http.StatusOK, "/carts/old%20": http.StatusOK, "/accounts/bob%20": http.StatusBadRequest} {
+		wantAt := func(status int, path string) {
 			if w := record(c.Context(), m, "POST", path, "0", as("ann@acme")...); w.Code != status {
 				c.Errorf("%s: got %d %s, want %d", path, w.Code, w.Body, status)
 			}
 		}
+		wantAt(http.StatusOK, "/accounts/old%20")
+		wantAt(http.StatusOK, "/carts/old%20")
+		wantAt(http.StatusBadRequest, "/accounts/bob%20")
+
+		c.StoreDown(30 * time.Second)
+		wantAt(http.StatusServiceUnavailable, "/accounts/old%20")
+		wantAt(http.StatusBadRequest, "/accounts/bob%00") // no store has such an ID
+
 		time.Sleep(5 * time.Minute) // the workflow leaves the memory
 		want(http.StatusOK, "signal", "old ")
 		want(http.StatusOK, "unrouted", "bob ")

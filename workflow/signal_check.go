@@ -5,10 +5,15 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/holdfast-go/holdfast/sharding"
 	"github.com/holdfast-go/holdfast/workflow/internal/history"
 )
+
+// signalCheckTimeout limits the replay of CheckSignal, which never ends if the function waits for a channel that a later
+// step would serve. It leaves time to send the signal before the command line gives up.
+const signalCheckTimeout = 5 * time.Second
 
 // CheckSignal tests a signal whose value is written as JSON, without sending it. It is for
 // management tools, which do not know the signal's Go type. To send the signal, use
@@ -18,6 +23,7 @@ import (
 // replays the workflow with the signal, and fails with sharding.Malformed if that would block
 // the workflow, for example because the value has the wrong type. It also fails with that code
 // if the workflow type has its own Codec. It returns ErrNotFound and ErrOver like Send.
+// If the replay has not finished after 5 seconds, CheckSignal fails with sharding.Unavailable.
 func (t *Type[I, O]) CheckSignal(ctx context.Context, r sharding.Router, id, name string, v json.RawMessage) (awaited bool, _ error) {
 	if _, isDefault := t.codec().(sharding.DefaultCodec); !isDefault {
 		return false, notSentError(t.Name(), id, errors.New("the workflow type has its own Codec, so its signals cannot be written as JSON"))
@@ -49,7 +55,10 @@ func (t *Type[I, O]) CheckSignal(ctx context.Context, r sharding.Router, id, nam
 
 	h.Signals = append(h.Signals, history.Signal{Name: storableText(name), At: h.Begun.At, Value: encoded})
 	if stored, err = json.Marshal(e); err == nil {
-		err = t.Replay(stored)
+		err = t.replay(stored, replayOptions{timeout: time.After(signalCheckTimeout)})
+	}
+	if errors.Is(err, errAwaitsBranch) || errors.Is(err, errBlocksOutsideStep) {
+		return true, sharding.Errorf(sharding.Unavailable, "the replay has not finished after %v: %w", signalCheckTimeout, err)
 	}
 	if err != nil {
 		return true, notSentError(t.Name(), id, fmt.Errorf("the workflow could not continue with this signal: %w", err))

@@ -58,7 +58,8 @@ func (t *Type[I, O]) CheckSignal(ctx context.Context, r sharding.Router, id, nam
 		err = t.replay(stored, replayOptions{timeout: time.After(signalCheckTimeout)})
 	}
 	if errors.Is(err, errAwaitsBranch) || errors.Is(err, errBlocksOutsideStep) {
-		return true, sharding.Errorf(sharding.Unavailable, "the replay has not finished after %v: %w", signalCheckTimeout, err)
+		err = fmt.Errorf("the replay has not finished after %v: %w", signalCheckTimeout, err)
+		return true, &sharding.Error{Code: sharding.Unavailable, Type: t.Name(), ID: id, Err: err}
 	}
 	if err != nil {
 		return true, notSentError(t.Name(), id, fmt.Errorf("the workflow could not continue with this signal: %w", err))

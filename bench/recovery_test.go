@@ -21,7 +21,7 @@ import (
 const (
 	// recoverers ask the entities of the dead node, servers go on with others.
 	recoverers, servers = 64, 8
-	// snapshotBalance is in no event: who has it has read the snapshot.
+	// snapshotBalance must equal the sum of the events before the snapshot, or the nodes ignore all snapshots.
 	snapshotBalance = 1_000_000
 	// snapshotAt events are in the snapshot, eventsAfter follow.
 	snapshotAt, eventsAfter = 20, 5
@@ -180,7 +180,7 @@ func each(tb testing.TB, ids []string, f func(id string) error) {
 func writeHistories(tb testing.TB, store journal.Journal, ids []string) {
 	tb.Helper()
 	ctx := within(tb)
-	events, err := newBank().accounts.EncodeEvents(make([]deposited, snapshotAt)...)
+	events, err := newBank().accounts.EncodeEvents(slices.Repeat([]deposited{{snapshotBalance / snapshotAt}}, snapshotAt)...)
 	if err != nil {
 		tb.Fatal(err)
 	}

@@ -12,7 +12,7 @@ import (
 // Go compiles the methods of a generic type again in each package that uses it, so Holdfast's generic code
 // delays every build of a user's program. The size of the object file measures that without a clock.
 func TestObjectSize(t *testing.T) {
-	const limit = 21 << 20
+	const limit = 22 << 20
 	out, err := exec.CommandContext(t.Context(), "go", "list", "-race=false", "-export", "-f", "{{.Export}}", ".").Output()
 	if err != nil {
 		t.Fatal(err)

@@ -16,6 +16,8 @@ import (
 type oracle struct {
 	t       *testing.T
 	handoff sharding.Handoff
+	// restarts is set if the type has OnStart, so that a failed command resets the state.
+	restarts bool
 
 	mu    sync.Mutex
 	phase string
@@ -47,9 +49,9 @@ type expected struct {
 	ran     map[requestID]bool
 }
 
-func newOracle(t *testing.T, handoff sharding.Handoff) *oracle {
+func newOracle(t *testing.T, p program) *oracle {
 	return &oracle{
-		t: t, handoff: handoff, entities: map[string]*expected{}, latest: map[[2]string]int{},
+		t: t, handoff: p.handoff, restarts: p.timers, entities: map[string]*expected{}, latest: map[[2]string]int{},
 		runs: map[requestID]int{}, tells: map[requestID]bool{}, losses: map[string]uint64{}, failed: map[member.NodeID]bool{},
 	}
 }
@@ -117,8 +119,10 @@ func (o *oracle) ran(ctx context.Context, id string, q request, before, after da
 			o.t.Errorf("wrong timer: %s fired with the due time %v", id, before.Due)
 		}
 	case "fail", "panic":
-		o.losses["failed"]++
-		delete(o.entities, id)
+		if q.Op == "panic" || o.restarts {
+			o.losses["failed"]++
+			delete(o.entities, id)
+		}
 	case "stop":
 		o.losses["passivated"]++
 		delete(o.entities, id)

@@ -59,6 +59,7 @@ func TestDerivedKeysSideBySide(t *testing.T) {
 		return fmt.Sprint(resp.StatusCode, " ", string(body), err)
 	}
 
+	serve(t, before, flags...).stop(t) // only a cluster that has run the latest release admits its nodes
 	newer := serve(t, now, flags...)
 	responses := map[string]string{"by-newer": pay(newer, "by-newer")}
 	start := func(program string, through *node) *node {

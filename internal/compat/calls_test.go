@@ -31,7 +31,9 @@ func TestNestedCommandOutcomesAtTheRelease(t *testing.T) {
 		}
 		return got
 	}
+	s.start(before, "-version=1") // only a cluster that has run the latest release admits its nodes
 	s.start(now, "-version=2")
+	s.stopFirst("the release")
 	send(0, "")
 	send(1, "failed")
 	if got := paid(); got != 2 {

@@ -94,7 +94,7 @@ func TestMaxVotersSideBySide(t *testing.T) {
 func TestCrashInPairSideBySide(t *testing.T) {
 	before, now := serviceOf(t, latest(t).checkout(t), "tiers"), buildtest.Program(t, "internal/compat/tiers")
 	f := newTiers(t, "pair")
-	f.start(now, asBackEnd, "--app-version=1")
+	f.start(before, asBackEnd, "--app-version=1")
 
 	for round, victim := range []int{1, 0, 1, 0} {
 		f.addToAll("rooms", 100)

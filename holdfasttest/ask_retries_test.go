@@ -89,3 +89,58 @@ func TestAskRetriesInMemory(t *testing.T) {
 		})
 	}
 }
+
+// A handler that defers its reply is safe to repeat, so Ask runs it again after a move, even in a type with OnStart.
+// That does not extend to a handler that has called it.
+func TestAskRetriesDeferredReply(t *testing.T) {
+	rooms := sharding.NewType[int]("room")
+	rooms.Shards, rooms.Handoff = 1, sharding.HandoffBuffer
+	sharding.OnStart(rooms, func(context.Context, string, *int) error { return nil })
+	poll := sharding.Handle(rooms, "poll", func(*int, int) (int, error) {
+		return 0, sharding.Later(func(reply func(any, error)) {
+			time.AfterFunc(20*time.Second, func() { reply(1, nil) })
+		})
+	})
+	evict := sharding.Handle(rooms, "evict", func(*int, int) (int, error) { return 0, sharding.ErrStop })
+	var relayed atomic.Int32
+	relay := sharding.HandleContext(rooms, "relay", func(ctx context.Context, _ string, _ *int, _ int) (int, error) {
+		relayed.Add(1)
+		return poll.Ask(ctx, sharding.RouterOf(ctx), "inner", 0)
+	})
+
+	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Entities: []sharding.Entity{rooms}}, func(c *holdfasttest.Cluster) {
+		time.Sleep(15 * time.Second)
+		ctx, cancel := context.WithTimeout(c.Context(), 2*time.Minute)
+		defer cancel()
+		owner := 0
+		for c.Node(owner).Owner("room", "a") != c.Node(owner).Self().ID {
+			owner++
+		}
+		caller := c.Node((owner + 1) % 3)
+
+		var calls sync.WaitGroup
+		calls.Go(func() {
+			if got, err := poll.Ask(sharding.CommandID(ctx, "poll"), caller, "a", 0); got != 1 || err != nil {
+				t.Errorf("got %d, %v after the move, want 1", got, err)
+			}
+		})
+		time.Sleep(time.Second)
+		c.Replace(owner)
+		calls.Wait()
+
+		time.Sleep(time.Minute) // the shard has its final owner
+		ctx, cancel = context.WithTimeout(c.Context(), 2*time.Minute)
+		defer cancel()
+		calls.Go(func() {
+			_, err := relay.Ask(sharding.CommandID(ctx, "relay"), caller, "outer", 0)
+			if n := relayed.Load(); n != 1 || !sharding.MayHaveRun(err) {
+				t.Errorf("the calling handler has run %d times and returned %v, want once and an unknown outcome", n, err)
+			}
+		})
+		time.Sleep(time.Second)
+		if _, err := evict.Ask(ctx, caller, "inner", 0); err != nil {
+			t.Error(err)
+		}
+		calls.Wait()
+	})
+}

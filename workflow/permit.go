@@ -96,7 +96,7 @@ func (w *Run) releaseOverdue() {
 		return
 	}
 
-	// The short timer of a Step can fire just after that Step has returned, which is no reason to warn.
+	// The short timer of a Step can fire just after that Step has returned, so check the elapsed time.
 	w.permit.mu.Lock()
 	slow := time.Since(w.permit.since) >= idleAfter
 	w.permit.mu.Unlock()

@@ -305,7 +305,8 @@ func (c *entityCallCmd) preview(e *environment, call httpapi.EntityCall, token s
 	for _, event := range result.Events {
 		text.WriteString(entityEventText(event))
 	}
-	_, err = io.WriteString(e.stdout, text.String()+"\nState:\n"+indent(valueText(result.State))+"\nReply:\n"+indent(valueText(result.Reply)))
+	fmt.Fprintf(&text, "\nState:\n%s\nReply:\n%s", indent(valueText(result.State)), indent(valueText(result.Reply)))
+	_, err = io.WriteString(e.stdout, text.String())
 	return err
 }
 

@@ -103,9 +103,10 @@ func TestAskRetriesDeferredReply(t *testing.T) {
 	})
 	evict := sharding.Handle(rooms, "evict", func(*int, int) (int, error) { return 0, sharding.ErrStop })
 	var relayed atomic.Int32
-	relay := sharding.HandleContext(rooms, "relay", func(ctx context.Context, _ string, _ *int, _ int) (int, error) {
+	var pollWithoutID func() (int, error) // with a derived ID, the nested call would itself be retried
+	relay := sharding.Handle(rooms, "relay", func(*int, int) (int, error) {
 		relayed.Add(1)
-		return poll.Ask(ctx, sharding.RouterOf(ctx), "inner", 0)
+		return pollWithoutID()
 	})
 
 	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Entities: []sharding.Entity{rooms}}, func(c *holdfasttest.Cluster) {
@@ -131,9 +132,10 @@ func TestAskRetriesDeferredReply(t *testing.T) {
 		time.Sleep(time.Minute) // the shard has its final owner
 		ctx, cancel = context.WithTimeout(c.Context(), 2*time.Minute)
 		defer cancel()
+		pollWithoutID = func() (int, error) { return poll.Ask(ctx, caller, "inner", 0) }
 		calls.Go(func() {
 			_, err := relay.Ask(sharding.CommandID(ctx, "relay"), caller, "outer", 0)
-			if n := relayed.Load(); n != 1 || !sharding.MayHaveRun(err) {
+			if n := relayed.Load(); n != 1 || err == nil || !sharding.MayHaveRun(err) {
 				t.Errorf("the calling handler has run %d times and returned %v, want once and an unknown outcome", n, err)
 			}
 		})

@@ -72,6 +72,14 @@ func (s Scope) Naming() once.Naming {
 	return *s.naming
 }
 
+// Aliases returns the field of Naming that every call needs, without copying the others.
+func (s Scope) Aliases() once.Aliases {
+	if s.naming == nil {
+		return ""
+	}
+	return s.naming.Aliases
+}
+
 // Commands returns the counter of the function's commands that may have run, or nil.
 func (s Scope) Commands() *atomic.Int32 { return s.commands }
 

@@ -11,40 +11,48 @@ import (
 	"github.com/holdfast-go/holdfast/internal/protocol/voters"
 	"github.com/holdfast-go/holdfast/internal/remote"
 	"github.com/holdfast-go/holdfast/internal/wait"
+	"github.com/holdfast-go/holdfast/internal/wire"
 )
 
 // This file exchanges the pledges that protocol.Pledges describes.
 
 const (
 	// renewPledgeAfter is the age at which a pledge is renewed, so that steady traffic never waits for one.
-	renewPledgeAfter = protocol.PledgeFor * 6 / 10
+	renewPledgeAfter = protocol.ShortPledge * 6 / 10
 	// idleRenewals is the number of renewals after the last call.
 	idleRenewals = 5
-	// askNextAfter is the initial wait for a pledge before another member is asked.
-	askNextAfter = 10 * time.Millisecond
+	// Another member is asked if no pledge has arrived after 1/askNextShare of its duration.
+	askNextShare = 10
 )
 
 // pledges holds the pledges that this node has given and received.
 type pledges struct {
 	base   time.Time
-	asked  atomic.Int64 // when the latest received pledge was requested, in nanoseconds after base
+	end    atomic.Int64 // the end of the received pledges, in nanoseconds after base; set under mu
 	used   atomic.Bool  // a call has started since the last renewal
 	wanted wait.Signal
 
 	mu        sync.Mutex
 	book      *protocol.Pledges
+	asked     time.Time     // when the latest received pledge was requested
 	received  chan struct{} // closed and replaced whenever a pledge arrives
 	guarantor member.NodeID // the member that replied first last time
 }
 
 func newPledges(cfg Config) *pledges {
 	return &pledges{
-		base: time.Now().Add(-protocol.PledgeFor), wanted: wait.NewSignal(),
+		base: time.Now(), wanted: wait.NewSignal(),
 		book: protocol.NewPledges(cfg.Self.ID, cfg.Timing.SessionTTL), received: make(chan struct{}),
 	}
 }
 
-func (p *pledges) lastAsked() time.Time { return p.base.Add(time.Duration(p.asked.Load())) }
+func (p *pledges) lastAsked() time.Time {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.asked
+}
+
+func (p *pledges) endTime() time.Time { return p.base.Add(time.Duration(p.end.Load())) }
 
 // markUsed keeps the renewals going. It usually only reads, so that processors do not contend.
 func (p *pledges) markUsed() {
@@ -54,9 +62,7 @@ func (p *pledges) markUsed() {
 }
 
 // coversNow is a cheaper protocol.PledgeCovers for the current time.
-func (p *pledges) coversNow() bool {
-	return time.Since(p.base)-time.Duration(p.asked.Load()) < protocol.PledgeFor
-}
+func (p *pledges) coversNow() bool { return int64(time.Since(p.base)) < p.end.Load() }
 
 // nextArrival returns a channel that is closed when the next pledge arrives.
 func (p *pledges) nextArrival() <-chan struct{} {
@@ -70,14 +76,18 @@ func (p *pledges) nextArrival() <-chan struct{} {
 // after an idle period, and otherwise returns immediately.
 func (c *Cluster) AwaitPledge() {
 	p := c.pledges
+	if c.cfg.DistrustRefusals || len(c.View().Members) < 3 { // spares small clusters the clock
+		return
+	}
+
 	p.markUsed()
-	if c.cfg.DistrustRefusals || p.coversNow() || !c.needsPledge() {
+	if p.coversNow() || !c.needsPledge() {
 		return
 	}
 
 	for turn := time.Now(); ; {
 		arrival := p.nextArrival()
-		if protocol.PledgeCovers(p.lastAsked(), turn) || !c.session.valid() || !c.needsPledge() {
+		if protocol.PledgeCovers(p.endTime(), turn) || !c.session.valid() || !c.needsPledge() {
 			return
 		}
 
@@ -85,7 +95,7 @@ func (c *Cluster) AwaitPledge() {
 		p.wanted.Notify()
 		select {
 		case <-arrival:
-		case <-time.After(protocol.PledgeFor): // the session or the members may have changed
+		case <-time.After(protocol.ShortPledge): // the session or the members may have changed
 		}
 	}
 }
@@ -107,22 +117,22 @@ func (c *Cluster) inheritOverlap(overlap time.Duration) {
 }
 
 func (c *Cluster) needsPledge() bool {
-	members := c.View().Members
-	if !protocol.NeedsPledge(c.self.ID, members, false, nil) { // spares small clusters the rest
-		return false
-	}
-
 	var servers []voters.Server
 	if l := c.leading.Load(); l != nil {
 		servers = l.in.Servers()
 	}
-	return protocol.NeedsPledge(c.self.ID, members, len(servers) > 0, servers)
+	return protocol.NeedsPledge(c.self.ID, c.View().Members, len(servers) > 0, servers)
 }
 
 // renewPledges keeps a pledge current while calls arrive, until ctx is done. A timer drives the renewals, because waking
 // this goroutine would add to the latency of a call.
 func (c *Cluster) renewPledges(ctx context.Context) {
 	p := c.pledges
+	wanted, chosen := protocol.ShortPledge, time.Now()
+	adjust := func(needed time.Duration) {
+		wanted, chosen = protocol.NextPledge(wanted, time.Since(chosen), needed), time.Now()
+	}
+
 	for {
 		select {
 		case <-ctx.Done():
@@ -130,7 +140,8 @@ func (c *Cluster) renewPledges(ctx context.Context) {
 		case <-p.wanted:
 		}
 
-		for left := 0; ctx.Err() == nil && c.session.valid() && c.needsPledge(); left-- {
+		adjust(0)
+		for left, last := 0, time.Now(); ctx.Err() == nil && c.session.valid() && c.needsPledge(); left-- {
 			if p.used.Swap(false) {
 				left = idleRenewals
 			}
@@ -138,16 +149,19 @@ func (c *Cluster) renewPledges(ctx context.Context) {
 				break
 			}
 
-			c.obtainPledge(ctx)
-			wait.Sleep(ctx, time.Until(p.lastAsked().Add(renewPledgeAfter)))
+			began := time.Now()
+			c.obtainPledge(ctx, wanted)
+			adjust(time.Since(last))
+			last = p.lastAsked()
+			wait.Sleep(ctx, time.Until(began.Add(renewPledgeAfter)))
 		}
 	}
 }
 
 // obtainPledge asks one member after the other until a pledge arrives, or none is needed.
-func (c *Cluster) obtainPledge(ctx context.Context) {
+func (c *Cluster) obtainPledge(ctx context.Context, wanted time.Duration) {
 	p := c.pledges
-	arrival, retry := p.nextArrival(), wait.Backoff{Min: askNextAfter, Max: protocol.PledgeFor}
+	arrival, retry := p.nextArrival(), wait.Backoff{Min: wanted / askNextShare, Max: wanted}
 	for i := 0; c.session.valid() && c.needsPledge(); i++ {
 		members := c.View().Members
 		p.mu.Lock()
@@ -155,7 +169,7 @@ func (c *Cluster) obtainPledge(ctx context.Context) {
 		p.mu.Unlock()
 		if len(guarantors) > 0 {
 			//nolint:contextcheck // spawn provides the context
-			c.spawn(func(ctx context.Context) { c.askPledge(ctx, guarantors[i%len(guarantors)], arrival) })
+			c.spawn(func(ctx context.Context) { c.askPledge(ctx, guarantors[i%len(guarantors)], wanted, arrival) })
 		}
 
 		select {
@@ -169,47 +183,86 @@ func (c *Cluster) obtainPledge(ctx context.Context) {
 }
 
 // askPledge asks one member for a pledge. round is the result of nextArrival before the first member was asked.
-func (c *Cluster) askPledge(ctx context.Context, to member.Node, round <-chan struct{}) {
-	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timing.SessionTTL)
-	defer cancel()
-
-	p := c.pledges
-	asked := time.Since(p.base)
-	// Release 14 nodes: they make no pledges, but do not confirm a crash while the connection of this request is open.
-	if _, err := c.transport.Ask(ctx, to, servicePledge, nil); err != nil && remote.AsError(err).Code != remote.CodeNoService {
+func (c *Cluster) askPledge(ctx context.Context, to member.Node, wanted time.Duration, round <-chan struct{}) {
+	asked := time.Now()
+	granted, err := c.requestPledge(ctx, to, wanted)
+	if err != nil {
 		return
 	}
 
+	p := c.pledges
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.received == round {
 		p.guarantor = to.ID
 	}
-	p.asked.Store(max(p.asked.Load(), int64(asked)))
+	if asked.After(p.asked) {
+		p.asked = asked
+	}
+	p.end.Store(max(p.end.Load(), int64(asked.Sub(p.base)+granted)))
 	close(p.received)
 	p.received = make(chan struct{})
 }
 
+// requestPledge returns the duration of the pledge that a member grants.
+func (c *Cluster) requestPledge(ctx context.Context, to member.Node, wanted time.Duration) (time.Duration, error) {
+	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timing.SessionTTL)
+	defer cancel()
+
+	payload, err := wire.EncodePledge(wanted)
+	if err != nil {
+		return 0, err
+	}
+	reply, err := c.transport.Ask(ctx, to, servicePledge, payload)
+	switch {
+	case err == nil:
+		return wire.DecodePledge(reply)
+	case remote.AsError(err).Code == remote.CodeNoService:
+		// Release 14 nodes: they make no pledges, but do not confirm a crash while the connection of this request is open.
+		return protocol.ShortPledge, nil
+	default:
+		return 0, err
+	}
+}
+
 // onPledge serves askPledge.
 func (c *Cluster) onPledge(m remote.Message) {
+	wanted, err := wire.DecodePledge(m.Payload)
+	if err != nil {
+		m.Reply(nil, &remote.Error{Code: remote.CodeMalformed, Text: err.Error()})
+		return
+	}
+
 	members := c.View().Members
 	c.pledges.mu.Lock()
-	given := c.pledges.book.Give(time.Now(), m.From.ID, members, c.session.valid())
+	granted := c.pledges.book.Give(time.Now(), m.From.ID, wanted, members, c.session.valid())
 	c.pledges.mu.Unlock()
 
-	if !given {
+	if granted == 0 {
 		m.Reply(nil, &remote.Error{Code: remote.CodeHandler, Text: "this member has no session, or has reported refused connections"})
 		return
 	}
-	m.Reply(nil, nil)
+	m.Reply(wire.EncodePledge(granted))
 }
 
 // outwaitPledge records that a node has refused a probe, and waits until any pledge to it has expired. It returns false
 // if ctx is done first.
 func (c *Cluster) outwaitPledge(ctx context.Context, id member.NodeID) bool {
-	members := c.View().Members
-	c.pledges.mu.Lock()
-	left := c.pledges.book.Report(time.Now(), id, c.generation.Load(), members)
-	c.pledges.mu.Unlock()
+	p, members := c.pledges, c.View().Members
+	p.mu.Lock()
+	left := p.book.Report(time.Now(), id, c.generation.Load(), members)
+	// If that node is removed, a long pledge from it is void.
+	p.end.Store(min(p.end.Load(), int64(time.Since(p.base)+protocol.ShortPledge)))
+	p.mu.Unlock()
 	return left == 0 || wait.Sleep(ctx, left)
+}
+
+// outwaitLongPledges blocks until this node may leave despite its pledges, or until ctx is done.
+func (c *Cluster) outwaitLongPledges(ctx context.Context) {
+	c.pledges.mu.Lock()
+	stay := c.pledges.book.Exit(time.Now())
+	c.pledges.mu.Unlock()
+	if stay > 0 {
+		wait.Sleep(ctx, stay)
+	}
 }

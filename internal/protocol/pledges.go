@@ -18,13 +18,27 @@ import (
 // Daemons run without calls, and an idle cluster should exchange no pledges. Their next owner waits instead, until the
 // session of the removed node has expired.
 
-// PledgeFor is the duration of a pledge. The node measures it from its request, and the member from the arrival of that
-// request. It is the most that pledges add to the failover after a crash.
-const PledgeFor = 100 * time.Millisecond
+// A node measures a pledge from its request, and the member from the arrival of that request. The duration of a pledge is
+// the most that it adds to the failover after a crash.
+const (
+	// ShortPledge is the usual duration.
+	ShortPledge = 100 * time.Millisecond
+	// LongPledge is the longest duration.
+	LongPledge = time.Second
+)
 
-// PledgeCovers reports whether a pledge that was requested at the time asked permits a call whose turn came at the time
-// turn. The reply may arrive later than both, so a slow network delays calls, but does not fail them.
-func PledgeCovers(asked, turn time.Time) bool { return turn.Sub(asked) < PledgeFor }
+// PledgeCovers reports whether a pledge that ends at the time end permits a call whose turn came at the time turn. The
+// pledge may arrive later than both, so a slow network delays calls, but does not fail them.
+func PledgeCovers(end, turn time.Time) bool { return turn.Before(end) }
+
+// NextPledge returns the duration that a node should request. last is its previous result, which has the given age.
+// needed is how long the previous pledge had to last until the latest one arrived.
+//
+// An overloaded node needs long pledges. Otherwise each call would wait for a round trip, and its queues would grow. Its
+// round trips vary widely, so the pledges take a few seconds to become short again.
+func NextPledge(last, age, needed time.Duration) time.Duration {
+	return min(max(ShortPledge, 2*needed-ShortPledge, last-age/4), LongPledge)
+}
 
 // NeedsPledge reports whether other members could take a node for crashed. That requires one that decides and one that
 // confirms. It also requires another leader, which is impossible if the node leads as the only voter.
@@ -51,6 +65,7 @@ type Pledges struct {
 	given     map[member.NodeID]time.Time // the end of each pledge
 	reported  map[member.NodeID]refusalReport
 	inherited time.Time // the end of the overlap that the leader has reported when this node joined
+	exiting   bool
 }
 
 // refusalReport is the latest report that a node refuses connections.
@@ -70,18 +85,35 @@ func NewPledges(self member.NodeID, session time.Duration) *Pledges {
 // withDrift extends a duration that another node measures, so that it also holds if the clock rates differ.
 func withDrift(d time.Duration) time.Duration { return d + d/20 }
 
-// Give reports whether this member grants a pledge to a node, and if so records it. A member without a session grants
-// none, because it may have been removed, and would then not be asked to confirm a crash.
-func (p *Pledges) Give(now time.Time, to member.NodeID, members []member.Member, hasSession bool) bool {
+// Give records a pledge to a node, and returns its duration, or 0 if this member grants none. A member without a session
+// grants none, because it may have been removed, and would then not be asked to confirm a crash.
+func (p *Pledges) Give(now time.Time, to member.NodeID, wanted time.Duration, members []member.Member, hasSession bool) time.Duration {
 	if !hasSession || p.hasReported(now, to) || !Knows(members, to) {
-		return false
+		return 0
+	}
+
+	granted := min(max(wanted, ShortPledge), LongPledge)
+	if p.exiting {
+		granted = ShortPledge
 	}
 
 	if _, known := p.given[to]; !known {
 		maps.DeleteFunc(p.given, func(_ member.NodeID, end time.Time) bool { return now.After(end) })
 	}
-	p.given[to] = now.Add(withDrift(PledgeFor))
-	return true
+	if end := now.Add(withDrift(granted)); end.After(p.given[to]) {
+		p.given[to] = end
+	}
+	return granted
+}
+
+// Exit makes this member grant only short pledges, because they are void once it has left. It returns how long the member
+// must stay until its other pledges are as short.
+func (p *Pledges) Exit(now time.Time) (stay time.Duration) {
+	p.exiting = true
+	for _, end := range p.given {
+		stay = max(stay, end.Sub(now)-withDrift(ShortPledge))
+	}
+	return stay
 }
 
 // Report records that a node has refused a probe. It returns how long this member must wait before it acts on that or

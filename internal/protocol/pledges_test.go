@@ -19,16 +19,49 @@ func membersWith(statuses ...member.Status) (out []member.Member) {
 
 func TestReportWaitsForPledge(t *testing.T) {
 	p, now, members := NewPledges("a", 3*time.Second), time.Now(), membersWith(member.Up, member.Up, member.Up)
-	if p.Give(now, "b", members, false) || p.Give(now, "z", members, true) || !p.Give(now, "b", members, true) {
+	if p.Give(now, "b", 0, members, false) > 0 || p.Give(now, "z", 0, members, true) > 0 || p.Give(now, "b", 0, members, true) != ShortPledge {
 		t.Fatal("a pledge must be given only with a session, and only to a member")
 	}
 
 	wait := p.Report(now, "b", 1, members)
-	if wait <= PledgeFor || PledgeCovers(now, now.Add(wait)) || p.Report(now, "c", 1, members) != 0 {
+	if PledgeCovers(now.Add(ShortPledge), now.Add(wait)) || p.Report(now, "c", 1, members) != 0 {
 		t.Errorf("got a wait of %v, want one that outlasts the pledge, and none for other nodes", wait)
 	}
-	if p.Give(now.Add(wait+3*time.Second), "b", members, true) || !p.Give(now.Add(4*time.Second), "b", members, true) {
+	if p.Give(now.Add(wait+3*time.Second), "b", 0, members, true) > 0 || p.Give(now.Add(4*time.Second), "b", 0, members, true) == 0 {
 		t.Error("pledges must resume only after the reported node's session has expired")
+	}
+}
+
+func TestLongPledgeIsKept(t *testing.T) {
+	p, now, members := NewPledges("a", 3*time.Second), time.Now(), membersWith(member.Up, member.Up, member.Up)
+	if got := p.Give(now, "b", time.Hour, members, true); got != LongPledge {
+		t.Fatalf("got a pledge of %v, want %v", got, LongPledge)
+	}
+	p.Give(now, "b", ShortPledge, members, true)
+
+	if stay := p.Exit(now); stay < LongPledge-ShortPledge {
+		t.Errorf("got a stay of %v, want one that outlasts most of the pledge", stay)
+	}
+	if got := p.Give(now, "c", LongPledge, members, true); got != ShortPledge {
+		t.Errorf("while exiting: got a pledge of %v, want %v", got, ShortPledge)
+	}
+	if wait := p.Report(now, "b", 1, members); wait < LongPledge {
+		t.Errorf("got a wait of %v, want one that outlasts the pledge", wait)
+	}
+}
+
+func TestNextPledge(t *testing.T) {
+	const ms = time.Millisecond
+	for _, tt := range []struct{ last, age, needed, want time.Duration }{
+		{ShortPledge, 60 * ms, 61 * ms, ShortPledge},
+		{ShortPledge, 240 * ms, 300 * ms, 500 * ms},
+		{ShortPledge, time.Minute, time.Minute, LongPledge},
+		{LongPledge, 60 * ms, 61 * ms, 985 * ms},
+		{LongPledge, 4 * time.Second, 0, ShortPledge},
+	} {
+		if got := NextPledge(tt.last, tt.age, tt.needed); got != tt.want {
+			t.Errorf("NextPledge(%v, %v, %v) = %v, want %v", tt.last, tt.age, tt.needed, got, tt.want)
+		}
 	}
 }
 

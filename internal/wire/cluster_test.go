@@ -110,6 +110,7 @@ func TestMessagesSurviveTheWire(t *testing.T) {
 		Reasons: []placement.Reason{{Type: "t", Action: placement.Place, Shards: 2, Text: "because"}},
 	}, EncodeOrderReply, DecodeOrderReply)
 	same(t, n, EncodeSuspect, DecodeSuspect)
+	same(t, time.Second, EncodePledge, DecodePledge)
 	same(t, Roll{Asker: n, Generation: 1, Promise: true, Dead: []member.NodeID{"b"}}, EncodeRoll, DecodeRoll)
 	same(t, generation.Answer{
 		Node: n, Generation: 1, Served: true, Leader: n, Term: 2, Knows: true, Promised: true, Leaving: true,
@@ -171,6 +172,7 @@ func FuzzClusterMessages(f *testing.F) {
 		_, _ = DecodeJoinRequest(b)
 		_, _ = DecodePropose(b)
 		_, _ = DecodeSuspect(b)
+		_, _ = DecodePledge(b)
 		_, _ = DecodeOrder(b)
 		_, _ = DecodeOrderReply(b)
 		_, _ = DecodeRoll(b)

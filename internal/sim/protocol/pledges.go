@@ -12,7 +12,7 @@ import (
 
 // needsPledge reports whether a call that has its turn now must wait for a pledge.
 func (p *proc) needsPledge() bool {
-	if p.w.refusals != misleading || p.w.bug.NoPledge || p.rep == nil || machine.PledgeCovers(p.pledgedAt, p.clock()) {
+	if p.w.refusals != misleading || p.w.bug.NoPledge || p.rep == nil || machine.PledgeCovers(p.pledgeEnd, p.clock()) {
 		return false
 	}
 	f := p.facts()
@@ -32,13 +32,19 @@ func (p *proc) awaitPledge(done func(ok bool)) {
 		return
 	}
 
+	wanted := machine.ShortPledge
+	if p.w.between(0, 4*ms) < ms { // as after a slow renewal
+		wanted = p.w.between(machine.ShortPledge, machine.LongPledge)
+	}
+
 	for _, to := range guarantors {
 		p.ask(to, p.gen, kindPledge, p.w.timing.TTL, func(q *proc, reply func(any)) {
-			reply(q.pledges.Give(q.clock(), p.self.ID, q.facts().Members, q.hasSession()))
+			reply(q.pledges.Give(q.clock(), p.self.ID, wanted, q.facts().Members, q.hasSession()))
 		}, func(v any, _ error) {
-			given, _ := v.(bool)
-			if given && asked.After(p.pledgedAt) {
-				p.pledgedAt = asked
+			granted, _ := v.(time.Duration)
+			given := granted > 0
+			if end := asked.Add(granted); given && end.After(p.pledgeEnd) {
+				p.pledgeEnd = end
 			}
 
 			left--
@@ -55,6 +61,9 @@ func (p *proc) reportRefusal(about *proc, done func()) {
 	var wait time.Duration
 	if p.w.refusals == misleading && about != nil {
 		wait = p.pledges.Report(p.clock(), about.self.ID, p.gen, p.facts().Members)
+		if short := p.clock().Add(machine.ShortPledge); p.pledgeEnd.After(short) {
+			p.pledgeEnd = short
+		}
 	}
 	if wait == 0 || p.w.bug.PledgeIgnored {
 		done()

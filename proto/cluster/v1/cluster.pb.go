@@ -2068,6 +2068,52 @@ func (x *Suspect) GetAddr() string {
 	return ""
 }
 
+// Pledge is the request for a pledge, and its reply.
+type Pledge struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// nanos is the duration that the node wants, or that the member has granted.
+	Nanos         uint64 `protobuf:"varint,1,opt,name=nanos,proto3" json:"nanos,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Pledge) Reset() {
+	*x = Pledge{}
+	mi := &file_proto_cluster_v1_cluster_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Pledge) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Pledge) ProtoMessage() {}
+
+func (x *Pledge) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_cluster_v1_cluster_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Pledge.ProtoReflect.Descriptor instead.
+func (*Pledge) Descriptor() ([]byte, []int) {
+	return file_proto_cluster_v1_cluster_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *Pledge) GetNanos() uint64 {
+	if x != nil {
+		return x.Nanos
+	}
+	return 0
+}
+
 type FloorRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Generation    uint64                 `protobuf:"varint,1,opt,name=generation,proto3" json:"generation,omitempty"`
@@ -2078,7 +2124,7 @@ type FloorRequest struct {
 
 func (x *FloorRequest) Reset() {
 	*x = FloorRequest{}
-	mi := &file_proto_cluster_v1_cluster_proto_msgTypes[27]
+	mi := &file_proto_cluster_v1_cluster_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2090,7 +2136,7 @@ func (x *FloorRequest) String() string {
 func (*FloorRequest) ProtoMessage() {}
 
 func (x *FloorRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_cluster_v1_cluster_proto_msgTypes[27]
+	mi := &file_proto_cluster_v1_cluster_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2103,7 +2149,7 @@ func (x *FloorRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FloorRequest.ProtoReflect.Descriptor instead.
 func (*FloorRequest) Descriptor() ([]byte, []int) {
-	return file_proto_cluster_v1_cluster_proto_rawDescGZIP(), []int{27}
+	return file_proto_cluster_v1_cluster_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *FloorRequest) GetGeneration() uint64 {
@@ -2134,7 +2180,7 @@ type FloorReply struct {
 
 func (x *FloorReply) Reset() {
 	*x = FloorReply{}
-	mi := &file_proto_cluster_v1_cluster_proto_msgTypes[28]
+	mi := &file_proto_cluster_v1_cluster_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2146,7 +2192,7 @@ func (x *FloorReply) String() string {
 func (*FloorReply) ProtoMessage() {}
 
 func (x *FloorReply) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_cluster_v1_cluster_proto_msgTypes[28]
+	mi := &file_proto_cluster_v1_cluster_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2159,7 +2205,7 @@ func (x *FloorReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FloorReply.ProtoReflect.Descriptor instead.
 func (*FloorReply) Descriptor() ([]byte, []int) {
-	return file_proto_cluster_v1_cluster_proto_rawDescGZIP(), []int{28}
+	return file_proto_cluster_v1_cluster_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *FloorReply) GetOk() bool {
@@ -2206,7 +2252,7 @@ type Roll struct {
 
 func (x *Roll) Reset() {
 	*x = Roll{}
-	mi := &file_proto_cluster_v1_cluster_proto_msgTypes[29]
+	mi := &file_proto_cluster_v1_cluster_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2218,7 +2264,7 @@ func (x *Roll) String() string {
 func (*Roll) ProtoMessage() {}
 
 func (x *Roll) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_cluster_v1_cluster_proto_msgTypes[29]
+	mi := &file_proto_cluster_v1_cluster_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2231,7 +2277,7 @@ func (x *Roll) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Roll.ProtoReflect.Descriptor instead.
 func (*Roll) Descriptor() ([]byte, []int) {
-	return file_proto_cluster_v1_cluster_proto_rawDescGZIP(), []int{29}
+	return file_proto_cluster_v1_cluster_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Roll) GetAsker() *Node {
@@ -2292,7 +2338,7 @@ type RollAnswer struct {
 
 func (x *RollAnswer) Reset() {
 	*x = RollAnswer{}
-	mi := &file_proto_cluster_v1_cluster_proto_msgTypes[30]
+	mi := &file_proto_cluster_v1_cluster_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2304,7 +2350,7 @@ func (x *RollAnswer) String() string {
 func (*RollAnswer) ProtoMessage() {}
 
 func (x *RollAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_cluster_v1_cluster_proto_msgTypes[30]
+	mi := &file_proto_cluster_v1_cluster_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2317,7 +2363,7 @@ func (x *RollAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RollAnswer.ProtoReflect.Descriptor instead.
 func (*RollAnswer) Descriptor() ([]byte, []int) {
-	return file_proto_cluster_v1_cluster_proto_rawDescGZIP(), []int{30}
+	return file_proto_cluster_v1_cluster_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *RollAnswer) GetNode() *Node {
@@ -2433,7 +2479,7 @@ type Order struct {
 
 func (x *Order) Reset() {
 	*x = Order{}
-	mi := &file_proto_cluster_v1_cluster_proto_msgTypes[31]
+	mi := &file_proto_cluster_v1_cluster_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2445,7 +2491,7 @@ func (x *Order) String() string {
 func (*Order) ProtoMessage() {}
 
 func (x *Order) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_cluster_v1_cluster_proto_msgTypes[31]
+	mi := &file_proto_cluster_v1_cluster_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2458,7 +2504,7 @@ func (x *Order) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Order.ProtoReflect.Descriptor instead.
 func (*Order) Descriptor() ([]byte, []int) {
-	return file_proto_cluster_v1_cluster_proto_rawDescGZIP(), []int{31}
+	return file_proto_cluster_v1_cluster_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Order) GetGeneration() uint64 {
@@ -2519,7 +2565,7 @@ type OrderReply struct {
 
 func (x *OrderReply) Reset() {
 	*x = OrderReply{}
-	mi := &file_proto_cluster_v1_cluster_proto_msgTypes[32]
+	mi := &file_proto_cluster_v1_cluster_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2531,7 +2577,7 @@ func (x *OrderReply) String() string {
 func (*OrderReply) ProtoMessage() {}
 
 func (x *OrderReply) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_cluster_v1_cluster_proto_msgTypes[32]
+	mi := &file_proto_cluster_v1_cluster_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2544,7 +2590,7 @@ func (x *OrderReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OrderReply.ProtoReflect.Descriptor instead.
 func (*OrderReply) Descriptor() ([]byte, []int) {
-	return file_proto_cluster_v1_cluster_proto_rawDescGZIP(), []int{32}
+	return file_proto_cluster_v1_cluster_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *OrderReply) GetReply() *LeaderReply {
@@ -2609,7 +2655,7 @@ type Reason struct {
 
 func (x *Reason) Reset() {
 	*x = Reason{}
-	mi := &file_proto_cluster_v1_cluster_proto_msgTypes[33]
+	mi := &file_proto_cluster_v1_cluster_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2621,7 +2667,7 @@ func (x *Reason) String() string {
 func (*Reason) ProtoMessage() {}
 
 func (x *Reason) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_cluster_v1_cluster_proto_msgTypes[33]
+	mi := &file_proto_cluster_v1_cluster_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2634,7 +2680,7 @@ func (x *Reason) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reason.ProtoReflect.Descriptor instead.
 func (*Reason) Descriptor() ([]byte, []int) {
-	return file_proto_cluster_v1_cluster_proto_rawDescGZIP(), []int{33}
+	return file_proto_cluster_v1_cluster_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Reason) GetType() string {
@@ -2885,7 +2931,9 @@ const file_proto_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x03ops\x18\x04 \x03(\v2\x17.holdfast.cluster.v1.OpR\x03ops\"-\n" +
 	"\aSuspect\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
-	"\x04addr\x18\x02 \x01(\tR\x04addr\"B\n" +
+	"\x04addr\x18\x02 \x01(\tR\x04addr\"\x1e\n" +
+	"\x06Pledge\x12\x14\n" +
+	"\x05nanos\x18\x01 \x01(\x04R\x05nanos\"B\n" +
 	"\fFloorRequest\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x01 \x01(\x04R\n" +
@@ -2959,7 +3007,7 @@ func file_proto_cluster_v1_cluster_proto_rawDescGZIP() []byte {
 	return file_proto_cluster_v1_cluster_proto_rawDescData
 }
 
-var file_proto_cluster_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
+var file_proto_cluster_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 45)
 var file_proto_cluster_v1_cluster_proto_goTypes = []any{
 	(*Node)(nil),         // 0: holdfast.cluster.v1.Node
 	(*Member)(nil),       // 1: holdfast.cluster.v1.Member
@@ -2988,23 +3036,24 @@ var file_proto_cluster_v1_cluster_proto_goTypes = []any{
 	(*JoinRequest)(nil),  // 24: holdfast.cluster.v1.JoinRequest
 	(*Propose)(nil),      // 25: holdfast.cluster.v1.Propose
 	(*Suspect)(nil),      // 26: holdfast.cluster.v1.Suspect
-	(*FloorRequest)(nil), // 27: holdfast.cluster.v1.FloorRequest
-	(*FloorReply)(nil),   // 28: holdfast.cluster.v1.FloorReply
-	(*Roll)(nil),         // 29: holdfast.cluster.v1.Roll
-	(*RollAnswer)(nil),   // 30: holdfast.cluster.v1.RollAnswer
-	(*Order)(nil),        // 31: holdfast.cluster.v1.Order
-	(*OrderReply)(nil),   // 32: holdfast.cluster.v1.OrderReply
-	(*Reason)(nil),       // 33: holdfast.cluster.v1.Reason
-	nil,                  // 34: holdfast.cluster.v1.Form.SettingsEntry
-	nil,                  // 35: holdfast.cluster.v1.Form.TypesEntry
-	nil,                  // 36: holdfast.cluster.v1.Form.RolesEntry
-	nil,                  // 37: holdfast.cluster.v1.Table.SettingsEntry
-	nil,                  // 38: holdfast.cluster.v1.Table.TypesEntry
-	nil,                  // 39: holdfast.cluster.v1.Table.ExpiredEntry
-	nil,                  // 40: holdfast.cluster.v1.Table.RolesEntry
-	nil,                  // 41: holdfast.cluster.v1.Table.CordonsEntry
-	nil,                  // 42: holdfast.cluster.v1.Table.UpdatesEntry
-	nil,                  // 43: holdfast.cluster.v1.JoinRequest.SettingsEntry
+	(*Pledge)(nil),       // 27: holdfast.cluster.v1.Pledge
+	(*FloorRequest)(nil), // 28: holdfast.cluster.v1.FloorRequest
+	(*FloorReply)(nil),   // 29: holdfast.cluster.v1.FloorReply
+	(*Roll)(nil),         // 30: holdfast.cluster.v1.Roll
+	(*RollAnswer)(nil),   // 31: holdfast.cluster.v1.RollAnswer
+	(*Order)(nil),        // 32: holdfast.cluster.v1.Order
+	(*OrderReply)(nil),   // 33: holdfast.cluster.v1.OrderReply
+	(*Reason)(nil),       // 34: holdfast.cluster.v1.Reason
+	nil,                  // 35: holdfast.cluster.v1.Form.SettingsEntry
+	nil,                  // 36: holdfast.cluster.v1.Form.TypesEntry
+	nil,                  // 37: holdfast.cluster.v1.Form.RolesEntry
+	nil,                  // 38: holdfast.cluster.v1.Table.SettingsEntry
+	nil,                  // 39: holdfast.cluster.v1.Table.TypesEntry
+	nil,                  // 40: holdfast.cluster.v1.Table.ExpiredEntry
+	nil,                  // 41: holdfast.cluster.v1.Table.RolesEntry
+	nil,                  // 42: holdfast.cluster.v1.Table.CordonsEntry
+	nil,                  // 43: holdfast.cluster.v1.Table.UpdatesEntry
+	nil,                  // 44: holdfast.cluster.v1.JoinRequest.SettingsEntry
 }
 var file_proto_cluster_v1_cluster_proto_depIdxs = []int32{
 	0,  // 0: holdfast.cluster.v1.Member.node:type_name -> holdfast.cluster.v1.Node
@@ -3019,35 +3068,35 @@ var file_proto_cluster_v1_cluster_proto_depIdxs = []int32{
 	14, // 9: holdfast.cluster.v1.Command.dissolve:type_name -> holdfast.cluster.v1.Dissolve
 	13, // 10: holdfast.cluster.v1.Command.open:type_name -> holdfast.cluster.v1.Open
 	7,  // 11: holdfast.cluster.v1.Command.cordon:type_name -> holdfast.cluster.v1.Cordon
-	34, // 12: holdfast.cluster.v1.Form.settings:type_name -> holdfast.cluster.v1.Form.SettingsEntry
-	35, // 13: holdfast.cluster.v1.Form.types:type_name -> holdfast.cluster.v1.Form.TypesEntry
+	35, // 12: holdfast.cluster.v1.Form.settings:type_name -> holdfast.cluster.v1.Form.SettingsEntry
+	36, // 13: holdfast.cluster.v1.Form.types:type_name -> holdfast.cluster.v1.Form.TypesEntry
 	1,  // 14: holdfast.cluster.v1.Form.member:type_name -> holdfast.cluster.v1.Member
-	36, // 15: holdfast.cluster.v1.Form.roles:type_name -> holdfast.cluster.v1.Form.RolesEntry
+	37, // 15: holdfast.cluster.v1.Form.roles:type_name -> holdfast.cluster.v1.Form.RolesEntry
 	1,  // 16: holdfast.cluster.v1.Join.member:type_name -> holdfast.cluster.v1.Member
 	4,  // 17: holdfast.cluster.v1.Place.ops:type_name -> holdfast.cluster.v1.Op
 	17, // 18: holdfast.cluster.v1.Recover.table:type_name -> holdfast.cluster.v1.Table
-	37, // 19: holdfast.cluster.v1.Table.settings:type_name -> holdfast.cluster.v1.Table.SettingsEntry
-	38, // 20: holdfast.cluster.v1.Table.types:type_name -> holdfast.cluster.v1.Table.TypesEntry
+	38, // 19: holdfast.cluster.v1.Table.settings:type_name -> holdfast.cluster.v1.Table.SettingsEntry
+	39, // 20: holdfast.cluster.v1.Table.types:type_name -> holdfast.cluster.v1.Table.TypesEntry
 	1,  // 21: holdfast.cluster.v1.Table.members:type_name -> holdfast.cluster.v1.Member
 	15, // 22: holdfast.cluster.v1.Table.shards:type_name -> holdfast.cluster.v1.ShardRow
-	39, // 23: holdfast.cluster.v1.Table.expired:type_name -> holdfast.cluster.v1.Table.ExpiredEntry
-	40, // 24: holdfast.cluster.v1.Table.roles:type_name -> holdfast.cluster.v1.Table.RolesEntry
-	41, // 25: holdfast.cluster.v1.Table.cordons:type_name -> holdfast.cluster.v1.Table.CordonsEntry
-	42, // 26: holdfast.cluster.v1.Table.updates:type_name -> holdfast.cluster.v1.Table.UpdatesEntry
+	40, // 23: holdfast.cluster.v1.Table.expired:type_name -> holdfast.cluster.v1.Table.ExpiredEntry
+	41, // 24: holdfast.cluster.v1.Table.roles:type_name -> holdfast.cluster.v1.Table.RolesEntry
+	42, // 25: holdfast.cluster.v1.Table.cordons:type_name -> holdfast.cluster.v1.Table.CordonsEntry
+	43, // 26: holdfast.cluster.v1.Table.updates:type_name -> holdfast.cluster.v1.Table.UpdatesEntry
 	0,  // 27: holdfast.cluster.v1.Push.leader:type_name -> holdfast.cluster.v1.Node
 	18, // 28: holdfast.cluster.v1.Push.entries:type_name -> holdfast.cluster.v1.Entry
 	17, // 29: holdfast.cluster.v1.Push.table:type_name -> holdfast.cluster.v1.Table
 	22, // 30: holdfast.cluster.v1.Renew.load:type_name -> holdfast.cluster.v1.TypeLoad
 	0,  // 31: holdfast.cluster.v1.LeaderReply.leader:type_name -> holdfast.cluster.v1.Node
 	1,  // 32: holdfast.cluster.v1.JoinRequest.member:type_name -> holdfast.cluster.v1.Member
-	43, // 33: holdfast.cluster.v1.JoinRequest.settings:type_name -> holdfast.cluster.v1.JoinRequest.SettingsEntry
+	44, // 33: holdfast.cluster.v1.JoinRequest.settings:type_name -> holdfast.cluster.v1.JoinRequest.SettingsEntry
 	4,  // 34: holdfast.cluster.v1.Propose.ops:type_name -> holdfast.cluster.v1.Op
 	0,  // 35: holdfast.cluster.v1.Roll.asker:type_name -> holdfast.cluster.v1.Node
 	0,  // 36: holdfast.cluster.v1.RollAnswer.node:type_name -> holdfast.cluster.v1.Node
 	0,  // 37: holdfast.cluster.v1.RollAnswer.leader:type_name -> holdfast.cluster.v1.Node
 	23, // 38: holdfast.cluster.v1.OrderReply.reply:type_name -> holdfast.cluster.v1.LeaderReply
 	4,  // 39: holdfast.cluster.v1.OrderReply.ops:type_name -> holdfast.cluster.v1.Op
-	33, // 40: holdfast.cluster.v1.OrderReply.reasons:type_name -> holdfast.cluster.v1.Reason
+	34, // 40: holdfast.cluster.v1.OrderReply.reasons:type_name -> holdfast.cluster.v1.Reason
 	1,  // 41: holdfast.cluster.v1.OrderReply.members:type_name -> holdfast.cluster.v1.Member
 	16, // 42: holdfast.cluster.v1.Table.UpdatesEntry.value:type_name -> holdfast.cluster.v1.Update
 	43, // [43:43] is the sub-list for method output_type
@@ -3068,7 +3117,7 @@ func file_proto_cluster_v1_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_cluster_v1_cluster_proto_rawDesc), len(file_proto_cluster_v1_cluster_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   44,
+			NumMessages:   45,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

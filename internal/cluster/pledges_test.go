@@ -1,0 +1,75 @@
+package cluster
+
+import (
+	"testing"
+	"time"
+
+	"github.com/holdfast-go/holdfast/internal/protocol"
+)
+
+// slowLatency makes a round trip outlast a short pledge.
+const slowLatency = protocol.ShortPledge
+
+// startCalls imitates steady calls for d, and returns how long they have waited for pledges.
+func (n *node) startCalls(d time.Duration) (waited time.Duration) {
+	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+		turn := time.Now()
+		n.AwaitPledge()
+		waited += time.Since(turn)
+	}
+	return waited
+}
+
+// withLongPledge runs a test after slow round trips have earned a follower long pledges.
+func withLongPledge(t *testing.T, test func(t *testing.T, r *rig, slow *node, others []*node)) {
+	t.Helper()
+	inBubble(t, func(t *testing.T, r *rig) {
+		nodes := r.form(3)
+		slow := without(nodes, leader(nodes...))[0]
+		r.net.Latency(slowLatency)
+		slow.startCalls(2 * time.Second)
+
+		if waited := slow.startCalls(2 * time.Second); waited > 0 {
+			t.Fatalf("steady calls have waited for %v", waited)
+		}
+		r.net.Latency(0)
+		slow.startCalls(3 * slowLatency) // no message is in transit afterwards
+		test(t, r, slow, without(nodes, slow))
+	})
+}
+
+func TestLongPledgeDelaysFailover(t *testing.T) {
+	withLongPledge(t, func(t *testing.T, r *rig, slow *node, others []*node) {
+		end := slow.pledges.endTime()
+		if left := time.Until(end); left < 3*protocol.ShortPledge {
+			t.Fatalf("the pledge ends after %v, want a long one", left)
+		}
+
+		slow.kill()
+		r.await(time.Until(end)+protocol.ShortPledge*2, "its shards move", func() bool { return served(others...) })
+		if left := time.Until(end); left > 0 {
+			t.Errorf("the shards have moved %v before the end of the pledge", left)
+		}
+	})
+}
+
+func TestPledgesBecomeShortAgain(t *testing.T) {
+	withLongPledge(t, func(_ *testing.T, r *rig, slow *node, others []*node) {
+		slow.startCalls(4 * time.Second)
+		slow.kill()
+		r.await(200*time.Millisecond, "its shards move", func() bool { return served(others...) })
+	})
+}
+
+func TestCrashOfGuarantorShortensPledge(t *testing.T) {
+	withLongPledge(t, func(t *testing.T, _ *rig, slow *node, others []*node) {
+		for _, n := range others {
+			n.kill()
+		}
+		time.Sleep(protocol.ShortPledge / 2)
+
+		if left := time.Until(slow.pledges.endTime()); left > protocol.ShortPledge {
+			t.Errorf("the pledge ends after %v, want at most %v", left, protocol.ShortPledge)
+		}
+	})
+}

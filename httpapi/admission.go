@@ -34,7 +34,7 @@ func withSocket(ctx context.Context, c net.Conn) context.Context {
 func withAdmission(limits *connections.Registry, next, reject http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		defer limits.EndRequest(r.ContentLength)
-		if limits.BeginRequest(r.Context(), r.ContentLength, func() bool { return isAbandoned(r) }) {
+		if limits.BeginRequest(r.Context(), r.ContentLength, func(after time.Duration) bool { return isAbandoned(r, after) }) {
 			next.ServeHTTP(w, r)
 		} else {
 			reject.ServeHTTP(w, r)
@@ -42,15 +42,15 @@ func withAdmission(limits *connections.Registry, next, reject http.Handler) http
 	})
 }
 
-// isAbandoned reports whether the client has stopped waiting for the response.
-func isAbandoned(r *http.Request) bool {
+// isAbandoned reports whether the client has stopped waiting for the response; see [connections.IsAbandoned].
+func isAbandoned(r *http.Request, after time.Duration) bool {
 	if r.ProtoMajor > 1 {
-		return r.Context().Err() != nil
+		return after == 0 && r.Context().Err() != nil // the time of the cancellation is unknown
 	}
 
 	// With HTTP/1, the context does not show a disconnect until the body has been read.
 	socket, _ := r.Context().Value(socketKey{}).(net.Conn)
-	return connections.IsAbandoned(socket, r.TLS != nil)
+	return connections.IsAbandoned(socket, r.TLS != nil, after)
 }
 
 // rejectOverloaded responds to a request that has not reached the program's handler.

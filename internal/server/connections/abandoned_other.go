@@ -2,7 +2,10 @@
 
 package connections
 
-import "net"
+import (
+	"net"
+	"time"
+)
 
 // IsAbandoned returns false, because the state of a connection is known only on Linux.
-func IsAbandoned(net.Conn, bool) bool { return false }
+func IsAbandoned(net.Conn, bool, time.Duration) bool { return false }

@@ -57,7 +57,7 @@ func (l *Listener) Accept() (net.Conn, error) {
 			l.awaitTurn()
 		}
 		c, err := l.Listener.Accept()
-		if err != nil || !r.shouldDrop(l.open, func() bool { return IsAbandoned(c, l.encrypted) }) {
+		if err != nil || !r.shouldDrop(l.open, func(after time.Duration) bool { return IsAbandoned(c, l.encrypted, after) }) {
 			return c, err
 		}
 		_ = c.Close() // the client has left

@@ -110,11 +110,17 @@ func TestAbandonedConnections(t *testing.T) {
 			t.Cleanup(func() { _ = server.Close() })
 
 			tt.prepare(client)
-			if IsAbandoned(server, tt.encrypted) {
+			if IsAbandoned(server, tt.encrypted, 0) {
 				t.Error("an open connection counts as abandoned")
 			}
 			_ = client.Close()
-			waittest.Until(t, "the connection counts as abandoned", func() bool { return IsAbandoned(server, tt.encrypted) })
+			waittest.Until(t, "the connection counts as abandoned", func() bool { return IsAbandoned(server, tt.encrypted, 0) })
+			if name == "timeout" && !IsAbandoned(server, false, minPatience*time.Millisecond) {
+				t.Error("the client does not count as having waited")
+			}
+			if IsAbandoned(server, tt.encrypted, time.Hour) {
+				t.Error("the client counts as having waited for an hour")
+			}
 		})
 	}
 }

@@ -18,6 +18,10 @@ const (
 	maxBodyBytes = 64 << 10
 	// maxTurnWait limits the wait for a turn. It leaves time to respond within the server's write timeout.
 	maxTurnWait = 45 * time.Second
+	// After an overload of dropTimedOutAfter, a request is dropped if its client has waited that long and then left.
+	// Other disconnects count only after dropAllAfter, because a healthy node can need several seconds for a backlog,
+	// and must not drop the requests of senders that do not wait.
+	dropTimedOutAfter, dropAllAfter = 3 * time.Second, 15 * time.Second
 )
 
 // Shedding configures how the server protects its node against overload.
@@ -84,8 +88,8 @@ func (r *Registry) ShedCounts() map[string]uint64 {
 }
 
 // BeginRequest blocks until a request may start, and returns false if it must be rejected instead. In both cases, the
-// caller must call EndRequest. body is the length of the body, or -1. isAbandoned reports whether the client has disconnected.
-func (r *Registry) BeginRequest(ctx context.Context, body int64, isAbandoned func() bool) bool {
+// caller must call EndRequest. body is the length of the body, or -1. isAbandoned is like [IsAbandoned].
+func (r *Registry) BeginRequest(ctx context.Context, body int64, isAbandoned func(after time.Duration) bool) bool {
 	r.addRequestBytes(1, body)
 	if !r.fitsRequests() {
 		return r.rejectRequest(ctx, "memory")
@@ -128,10 +132,15 @@ func (r *Registry) rejectRequest(ctx context.Context, resource string) bool {
 }
 
 // shouldDrop reports whether a request or connection should be dropped, and if so counts it.
-func (r *Registry) shouldDrop(ctx context.Context, isAbandoned func() bool) bool {
-	if !r.shed.pacer.IsSustained() || !isAbandoned() {
+func (r *Registry) shouldDrop(ctx context.Context, isAbandoned func(after time.Duration) bool) bool {
+	overload, after := r.shed.pacer.OverloadedFor(), dropTimedOutAfter
+	if overload >= dropAllAfter {
+		after = 0
+	}
+	if overload < dropTimedOutAfter || !isAbandoned(after) {
 		return false
 	}
+
 	if r.shed.dropped.add() {
 		r.Logger.WarnContext(ctx, "dropping delayed requests whose clients have disconnected")
 	}

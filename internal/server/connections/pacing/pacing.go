@@ -33,9 +33,6 @@ const (
 	rescueShare = 4
 	// longWait is the wait of requests from which existing connections have priority over new ones.
 	longWait = time.Second
-	// sustainedAfter is the duration from which pacing counts as sustained. A healthy node can need several seconds for
-	// a backlog, and must not drop the requests of senders that do not wait.
-	sustainedAfter = 15 * time.Second
 	// checkEvery limits the cost of reading the run queue, which locks the scheduler.
 	checkEvery = 5 * time.Millisecond
 )
@@ -89,16 +86,18 @@ func (p *Pacer) AwaitAccept(ctx context.Context) {
 	}
 }
 
-// IsSustained reports whether pacing has lasted longer than the backlog after a short pause would, and the session has
-// been at risk.
-func (p *Pacer) IsSustained() bool {
+// OverloadedFor returns how long pacing has lasted, or 0 if the session has not been at risk during that time.
+func (p *Pacer) OverloadedFor() time.Duration {
 	if p == nil || !p.conf.Enabled || !p.active.Load() {
-		return false
+		return 0
 	}
 
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.late && p.countDoublings() < relaxSteps && time.Since(p.started) >= sustainedAfter
+	if !p.late || p.countDoublings() >= relaxSteps {
+		return 0
+	}
+	return time.Since(p.started)
 }
 
 func (p *Pacer) tryTurn(l *lane) bool {
@@ -242,6 +241,7 @@ func (p *Pacer) grantTurns() bool {
 	}
 
 	if p.throttle.isOn() {
+		p.throttle.turns = min(p.throttle.turns, turns) // for cheap requests, it would otherwise loosen the pacing
 		p.requests.grant(p.throttle.turns, 0)
 	} else {
 		p.requests.grant(turns, elapsed)

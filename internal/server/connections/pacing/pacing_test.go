@@ -97,14 +97,14 @@ func TestPacingRelaxesAndStops(t *testing.T) {
 		n.now.Store(&conditions{0.5, 20, 2})
 
 		n.countAfter(relaxEvery)
-		if got := n.countAfter(round); got != 2*minTurns || n.IsSustained() {
-			t.Errorf("got %d turns and sustained = %t, want %d and false", got, n.IsSustained(), 2*minTurns)
+		if got := n.countAfter(round); got != 2*minTurns || n.OverloadedFor() >= 2*relaxEvery {
+			t.Errorf("got %d turns after an overload of %v, want %d after about %v", got, n.OverloadedFor(), 2*minTurns, relaxEvery)
 		}
 
 		n.countAfter(relaxSteps * relaxEvery)
 		n.offer(t.Context(), 20_000)
-		if got := n.countAfter(0); got != 20_000 || n.IsSustained() {
-			t.Errorf("got %d requests and sustained = %t, want no pacing", got, n.IsSustained())
+		if got := n.countAfter(0); got != 20_000 || n.OverloadedFor() != 0 {
+			t.Errorf("got %d requests and an overload of %v, want no pacing", got, n.OverloadedFor())
 		}
 	})
 }
@@ -115,16 +115,17 @@ func TestWaitingBurstContinuesPacing(t *testing.T) {
 		n.offer(t.Context(), 6000)
 		n.now.Store(&conditions{0.2, 20, 2})
 
-		n.countAfter(sustainedAfter)
-		if got := n.countAfter(round); got != minTurns || n.IsSustained() {
-			t.Errorf("got %d turns and sustained = %t, want %d and false", got, n.IsSustained(), minTurns)
+		const lasts = 15 * time.Second
+		n.countAfter(lasts)
+		if got := n.countAfter(round); got != minTurns || n.OverloadedFor() != 0 {
+			t.Errorf("got %d turns and an overload of %v, want %d and none", got, n.OverloadedFor(), minTurns)
 		}
 
 		// Requests may be dropped only if the session has been at risk.
 		n.now.Store(&conditions{startAt, 20, 2})
 		n.countAfter(round)
-		if !n.IsSustained() {
-			t.Error("pacing is not sustained after a late renewal")
+		if got := n.OverloadedFor(); got < lasts {
+			t.Errorf("got an overload of %v after a late renewal, want at least %v", got, lasts)
 		}
 	})
 }

@@ -38,6 +38,19 @@ func TestThrottleShortensRounds(t *testing.T) {
 	})
 }
 
+func TestThrottleNeverAddsTurns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t, true, conditions{criticalAt, 100, 2})
+		n.offer(t.Context(), 100*minTurns)
+		n.countAfter(50*round + round/2)
+
+		if got := n.countAfter(round); got != minTurns {
+			t.Errorf("got %d requests in one round, want %d", got, minTurns)
+		}
+		time.Sleep(100 * round)
+	})
+}
+
 // Goroutines that are not requests keep the rounds long, so fewer turns would only harm the requests.
 func TestThrottleGivesUpWithoutEffect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

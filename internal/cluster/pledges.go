@@ -150,7 +150,7 @@ func (c *Cluster) renewPledges(ctx context.Context) {
 			}
 
 			began := time.Now()
-			c.obtainPledge(ctx, wanted)
+			c.obtainPledge(ctx, wanted, last)
 			adjust(time.Since(last))
 			last = p.lastAsked()
 			wait.Sleep(ctx, time.Until(began.Add(renewPledgeAfter)))
@@ -158,8 +158,9 @@ func (c *Cluster) renewPledges(ctx context.Context) {
 	}
 }
 
-// obtainPledge asks one member after the other until a pledge arrives, or none is needed.
-func (c *Cluster) obtainPledge(ctx context.Context, wanted time.Duration) {
+// obtainPledge asks one member after the other until a pledge arrives, or none is needed. last is when the previous
+// pledge was requested.
+func (c *Cluster) obtainPledge(ctx context.Context, wanted time.Duration, last time.Time) {
 	p := c.pledges
 	arrival, retry := p.nextArrival(), wait.Backoff{Min: wanted / askNextShare, Max: wanted}
 	for i := 0; c.session.valid() && c.needsPledge(); i++ {
@@ -168,8 +169,9 @@ func (c *Cluster) obtainPledge(ctx context.Context, wanted time.Duration) {
 		guarantors := p.book.Guarantors(time.Now(), members, p.guarantor)
 		p.mu.Unlock()
 		if len(guarantors) > 0 {
+			length := protocol.NextPledge(wanted, 0, time.Since(last)) // an overload may just have started
 			//nolint:contextcheck // spawn provides the context
-			c.spawn(func(ctx context.Context) { c.askPledge(ctx, guarantors[i%len(guarantors)], wanted, arrival) })
+			c.spawn(func(ctx context.Context) { c.askPledge(ctx, guarantors[i%len(guarantors)], length, arrival) })
 		}
 
 		select {

@@ -8,7 +8,7 @@ import (
 )
 
 // slowLatency makes a round trip outlast a short pledge.
-const slowLatency = protocol.ShortPledge
+const slowLatency = 150 * time.Millisecond
 
 // startCalls imitates steady calls for d, and returns how long they have waited for pledges.
 func (n *node) startCalls(d time.Duration) (waited time.Duration) {

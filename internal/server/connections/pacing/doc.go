@@ -3,7 +3,7 @@
 // The Go scheduler has no priorities, so a heartbeat waits behind every request that has arrived before it. A [Pacer]
 // keeps that wait short. It limits the requests that start in one round, which is the time that an event needs to pass
 // through the network poller and the run queue. A round of an idle process takes microseconds, so pacing leaves no
-// processor unused. Turns are never returned, so long requests do not block others.
+// processor unused unless the session is about to expire. Turns are never returned, so long requests do not block others.
 //
 // # Model
 //

@@ -31,6 +31,9 @@ const (
 	acceptShare = 4
 	// A burst gets 1/rescueShare of the turns while the session is about to expire, because an election needs short rounds.
 	rescueShare = 4
+	// rescuePause is the time between two rounds while the session is about to expire, or has expired. A process that has
+	// used up its CPU quota is stopped for most of the time, and then cannot finish an election.
+	rescuePause = 50 * time.Millisecond
 	// longWait is the wait of requests from which existing connections have priority over new ones.
 	longWait = time.Second
 	// checkEvery limits the cost of reading the run queue, which locks the scheduler.
@@ -202,6 +205,9 @@ func (p *Pacer) runRounds() {
 		began := time.Now()
 		p.awaitRound()
 		p.adjustThrottle(time.Since(began))
+		if p.conf.Lateness() >= criticalAt {
+			time.Sleep(rescuePause)
+		}
 		p.checkHarm()
 		more = p.grantTurns()
 	}

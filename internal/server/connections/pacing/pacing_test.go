@@ -32,7 +32,7 @@ func newNode(t *testing.T, enabled bool, c conditions) *node {
 	n.Pacer = New(Config{Enabled: enabled, Lateness: func() float64 { return n.now.Load().lateness }, OnStart: func() { n.starts.Add(1) }})
 	n.readQueue = func() (int, int) { return n.now.Load().runnable, n.now.Load().processors }
 	n.awaitRound = func() { time.Sleep(round) }
-	t.Cleanup(func() { time.Sleep(2 * round) }) // lets the last round finish
+	t.Cleanup(func() { time.Sleep(2 * (round + rescuePause)) }) // lets the last round finish
 	return n
 }
 
@@ -81,6 +81,9 @@ func TestStartConditions(t *testing.T) {
 				for enabled, want := range map[bool]int{true: tt.want, false: all} {
 					n := newNode(t, enabled, tt.conditions)
 					n.offer(t.Context(), all)
+					if tt.lateness >= criticalAt {
+						time.Sleep(rescuePause)
+					}
 					if got := n.countAfter(round); got != want || (n.starts.Load() == 1) != (tt.want < all) {
 						t.Errorf("enabled %t: got %d requests and %d notifications, want %d requests", enabled, got, n.starts.Load(), want)
 					}
@@ -145,10 +148,22 @@ func TestEarlierRateIsAdmitted(t *testing.T) {
 		}
 
 		n.now.Store(&conditions{criticalAt, 256, 2})
-		if got := n.countAfter(round); got != minTurns {
+		if got := n.countAfter(round + rescuePause); got != minTurns {
 			t.Errorf("got %d turns just before the session expires, want %d", got, minTurns)
 		}
 	})
+}
+
+func TestRoundsPauseOnlyWhileSessionIsAtRisk(t *testing.T) {
+	for lateness, want := range map[float64]bool{criticalAt - 0.1: false, criticalAt: true} {
+		synctest.Test(t, func(t *testing.T) {
+			n := newNode(t, true, conditions{lateness, longQueue, 2})
+			n.offer(t.Context(), minTurns)
+			if paused := n.countAfter(round) == 0; paused != want {
+				t.Errorf("lateness %v: got paused = %t, want %t", lateness, paused, want)
+			}
+		})
+	}
 }
 
 // Clients that keep a short queue filled must not lock out new ones.

@@ -42,6 +42,7 @@ func TestThrottleNeverAddsTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, true, conditions{criticalAt, 100, 2})
 		n.offer(t.Context(), 100*minTurns)
+		n.now.Store(&conditions{0, 100, 2})
 		n.countAfter(50*round + round/2)
 
 		if got := n.countAfter(round); got != minTurns {

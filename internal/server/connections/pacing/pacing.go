@@ -215,6 +215,7 @@ func (p *Pacer) runRounds() {
 
 // adjustThrottle applies the duration of a round. Pacing does not relax while the throttle is needed.
 func (p *Pacer) adjustThrottle(round time.Duration) {
+	healthy := round < longRound && p.conf.Lateness() < continueAt
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !p.throttle.isOn() {
@@ -223,7 +224,10 @@ func (p *Pacer) adjustThrottle(round time.Duration) {
 
 	now := time.Now()
 	runnable, _ := p.readQueue()
-	if p.throttle.adjust(now, round, runnable, p.requests.waiting.Len(), p.scale) {
+	needed := p.throttle.adjust(now, round, runnable, p.requests.waiting.Len(), p.scale)
+
+	// Beyond the fewest turns of ordinary pacing, the turns grow only if pacing relaxes. Waiting requests must not prevent that.
+	if needed && (!healthy || p.throttle.turns <= minTurns*p.scale) {
 		p.harmed = now
 	}
 }

@@ -42,13 +42,30 @@ func TestThrottleNeverAddsTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, true, conditions{criticalAt, 100, 2})
 		n.offer(t.Context(), 100*minTurns)
-		n.now.Store(&conditions{0, 100, 2})
+		n.now.Store(&conditions{continueAt, 100, 2})
 		n.countAfter(50*round + round/2)
 
 		if got := n.countAfter(round); got != minTurns {
 			t.Errorf("got %d requests in one round, want %d", got, minTurns)
 		}
 		time.Sleep(100 * round)
+	})
+}
+
+// A healthy node with many clients always has more waiting requests than the fewest turns.
+func TestThrottleEndsOnBusyHealthyNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t, true, conditions{criticalAt, 100, 2})
+		n.TryRequest()
+		n.now.Store(&conditions{0, 100, 2})
+
+		for range 2 * relaxSteps * relaxEvery / round {
+			n.offer(t.Context(), 2*minTurns)
+			time.Sleep(round)
+		}
+		if d := n.OverloadedFor(); d != 0 {
+			t.Errorf("got an overload of %v, want none", d)
+		}
 	})
 }
 

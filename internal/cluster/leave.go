@@ -66,7 +66,7 @@ func (c *Cluster) Exit(ctx context.Context) error {
 		return nil
 	}
 	c.leaving.Store(true)
-	c.outwaitLongPledges(ctx)
+	c.withdrawPledges(ctx)
 	c.exiting.Store(true)
 	if err := c.propose(ctx, wire.Propose{Status: member.Exiting}); err != nil && !errors.Is(err, ErrNotRunning) {
 		return fmt.Errorf("cluster: exit: %w", err)

@@ -241,7 +241,7 @@ func (c *Cluster) onPledge(m remote.Message) {
 	c.pledges.mu.Unlock()
 
 	if granted == 0 {
-		m.Reply(nil, &remote.Error{Code: remote.CodeHandler, Text: "this member has no session, or has reported refused connections"})
+		m.Reply(nil, &remote.Error{Code: remote.CodeHandler, Text: "this member is exiting, has no session, or was refused by the node"})
 		return
 	}
 	m.Reply(wire.EncodePledge(granted))
@@ -259,8 +259,16 @@ func (c *Cluster) outwaitPledge(ctx context.Context, id member.NodeID) bool {
 	return left == 0 || wait.Sleep(ctx, left)
 }
 
-// outwaitLongPledges blocks until this node may leave despite its pledges, or until ctx is done.
-func (c *Cluster) outwaitLongPledges(ctx context.Context) {
+// adoptPledges must be called before this node acts on the proof that another one is dead.
+func (c *Cluster) adoptPledges(id member.NodeID) {
+	members := c.View().Members
+	c.pledges.mu.Lock()
+	defer c.pledges.mu.Unlock()
+	c.pledges.book.Adopt(time.Now(), id, members)
+}
+
+// withdrawPledges blocks until this node has no pledges to keep, or until ctx is done.
+func (c *Cluster) withdrawPledges(ctx context.Context) {
 	c.pledges.mu.Lock()
 	stay := c.pledges.book.Exit(time.Now())
 	c.pledges.mu.Unlock()

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -72,4 +73,40 @@ func TestCrashOfGuarantorShortensPledge(t *testing.T) {
 			t.Errorf("the pledge ends after %v, want at most %v", left, protocol.ShortPledge)
 		}
 	})
+}
+
+// The member that has given a pledge disappears while a firewall isolates the node that holds it.
+func TestPledgeOutlivesItsMember(t *testing.T) {
+	for name, disappear := range map[string]func(*rig, *node){
+		"leaves":      func(r *rig, n *node) { go n.depart(r.within(testTimeout)) },
+		"is replaced": func(r *rig, n *node) { n.kill(); r.boot(n.self.Addr) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T, r *rig) {
+				nodes := r.form(5)
+				holder := without(nodes, leader(nodes...))[2]
+				others := without(nodes, holder)
+				r.net.Latency(slowLatency)
+				holder.startCalls(4 * time.Second)
+				r.net.Latency(0)
+				holder.startCalls(3 * slowLatency)
+
+				holder.pledges.mu.Lock()
+				guarantor := others[slices.IndexFunc(others, func(n *node) bool { return n.self.ID == holder.pledges.guarantor })]
+				holder.pledges.mu.Unlock()
+				for _, n := range others {
+					r.net.Refuse(holder.self, n.self)
+					r.net.Refuse(n.self, holder.self)
+				}
+				end := holder.pledges.endTime()
+				disappear(r, guarantor)
+
+				others = without(others, guarantor)
+				r.await(testTimeout, "it is down", func() bool { return !protocol.Knows(others[0].View().Members, holder.self.ID) })
+				if left := time.Until(end); left > 0 {
+					t.Errorf("the node is down %v before the end of its pledge", left)
+				}
+			})
+		})
+	}
 }

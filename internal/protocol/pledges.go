@@ -65,6 +65,7 @@ type Pledges struct {
 	given     map[member.NodeID]time.Time // the end of each pledge
 	reported  map[member.NodeID]refusalReport
 	inherited time.Time // the end of the overlap that the leader has reported when this node joined
+	adopted   time.Time // the latest end of the pledges of members that were proved dead
 	exiting   bool
 }
 
@@ -88,14 +89,11 @@ func withDrift(d time.Duration) time.Duration { return d + d/20 }
 // Give records a pledge to a node, and returns its duration, or 0 if this member grants none. A member without a session
 // grants none, because it may have been removed, and would then not be asked to confirm a crash.
 func (p *Pledges) Give(now time.Time, to member.NodeID, wanted time.Duration, members []member.Member, hasSession bool) time.Duration {
-	if !hasSession || p.hasReported(now, to) || !Knows(members, to) {
+	if !hasSession || p.exiting || p.hasReported(now, to) || !Knows(members, to) {
 		return 0
 	}
 
 	granted := min(max(wanted, ShortPledge), LongPledge)
-	if p.exiting {
-		granted = ShortPledge
-	}
 
 	if _, known := p.given[to]; !known {
 		maps.DeleteFunc(p.given, func(_ member.NodeID, end time.Time) bool { return now.After(end) })
@@ -106,21 +104,28 @@ func (p *Pledges) Give(now time.Time, to member.NodeID, wanted time.Duration, me
 	return granted
 }
 
-// Exit makes this member grant only short pledges, because they are void once it has left. It returns how long the member
-// must stay until its other pledges are as short.
+// Exit makes this member grant no more pledges, because they are void once it has left. It returns how long the member
+// must stay until the earlier ones have expired.
 func (p *Pledges) Exit(now time.Time) (stay time.Duration) {
 	p.exiting = true
 	for _, end := range p.given {
-		stay = max(stay, end.Sub(now)-withDrift(ShortPledge))
+		stay = max(stay, end.Sub(now))
 	}
 	return stay
+}
+
+// Adopt records that a node was proved dead. A dead member is no witness, so this one keeps whatever it may have pledged.
+func (p *Pledges) Adopt(now time.Time, id member.NodeID, members []member.Member) {
+	if Knows(members, id) {
+		p.adopted = now.Add(withDrift(LongPledge))
+	}
 }
 
 // Report records that a node has refused a probe. It returns how long this member must wait before it acts on that or
 // confirms it.
 func (p *Pledges) Report(now time.Time, id member.NodeID, generation uint64, members []member.Member) time.Duration {
 	maps.DeleteFunc(p.reported, func(_ member.NodeID, r refusalReport) bool { return now.After(r.until) })
-	wait := max(0, p.given[id].Sub(now))
+	wait := max(0, p.given[id].Sub(now), p.adopted.Sub(now))
 
 	// A member that is exiting has released its shards.
 	if !slices.ContainsFunc(members, func(m member.Member) bool { return m.ID == id && m.Status != member.Exiting }) {
@@ -135,7 +140,7 @@ func (p *Pledges) hasReported(now time.Time, id member.NodeID) bool {
 }
 
 // Guarantors returns the members that this node may ask for a pledge, in order of preference. The list starts at the
-// member first, or after this node. Leaving members come last, because a pledge is void once its member has left. It
+// member first, or after this node. Leaving members come last, because they are about to stop granting pledges. It
 // omits members that this node has reported, because they may have been removed without knowing it.
 func (p *Pledges) Guarantors(now time.Time, members []member.Member, first member.NodeID) []member.Node {
 	at := slices.IndexFunc(members, func(m member.Member) bool { return m.ID == first })

@@ -39,14 +39,27 @@ func TestLongPledgeIsKept(t *testing.T) {
 	}
 	p.Give(now, "b", ShortPledge, members, true)
 
-	if stay := p.Exit(now); stay < LongPledge-ShortPledge {
-		t.Errorf("got a stay of %v, want one that outlasts most of the pledge", stay)
+	if stay := p.Exit(now); stay < LongPledge {
+		t.Errorf("got a stay of %v, want one that outlasts the pledge", stay)
 	}
-	if got := p.Give(now, "c", LongPledge, members, true); got != ShortPledge {
-		t.Errorf("while exiting: got a pledge of %v, want %v", got, ShortPledge)
+	if got := p.Give(now, "c", LongPledge, members, true); got != 0 {
+		t.Errorf("while exiting: got a pledge of %v, want none", got)
 	}
 	if wait := p.Report(now, "b", 1, members); wait < LongPledge {
 		t.Errorf("got a wait of %v, want one that outlasts the pledge", wait)
+	}
+}
+
+func TestPledgesOfDeadMemberAreAdopted(t *testing.T) {
+	p, now, members := NewPledges("a", 3*time.Second), time.Now(), membersWith(member.Up, member.Up, member.Up, member.Down)
+	p.Adopt(now, "d", members)
+	if wait := p.Report(now, "b", 1, members); wait != 0 {
+		t.Errorf("after the death of a former member: got a wait of %v, want none", wait)
+	}
+
+	p.Adopt(now, "c", members)
+	if wait := p.Report(now, "b", 1, members); wait < LongPledge {
+		t.Errorf("got a wait of %v, want one that outlasts any pledge", wait)
 	}
 }
 

@@ -8,7 +8,7 @@ import (
 	"github.com/holdfast-go/holdfast/internal/protocol"
 )
 
-// slowLatency makes a round trip outlast a short pledge.
+// With slowLatency, a round trip takes longer than a short pledge lasts.
 const slowLatency = 150 * time.Millisecond
 
 // startCalls imitates steady calls for d, and returns how long they have waited for pledges.

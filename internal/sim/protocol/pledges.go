@@ -34,7 +34,7 @@ func (p *proc) awaitPledge(done func(ok bool)) {
 
 	wanted := machine.ShortPledge
 	if p.w.between(0, 4*ms) < ms { // as after a slow renewal
-		wanted = p.w.between(machine.ShortPledge, machine.LongPledge)
+		wanted = machine.NextPledge(wanted, 0, p.w.between(0, 600*ms))
 	}
 
 	for _, to := range guarantors {

@@ -215,7 +215,6 @@ func TestExitCodes(t *testing.T) {
 		{"unknown flag", "members --jason", 2, "unknown flag --jason"},
 		{"no partition", "sbr simulate", 2, `expected "<partition>"`},
 		{"members", "members --url " + live, 0, "VOTES"},
-		{"release of a clone", "members --url " + live, 0, "Holdfast release "},
 		{"without http://", "members --url " + strings.TrimPrefix(live, "http://"), 0, "VOTES"},
 		{"nobody answers", "members --url 127.0.0.1:1", 1, "the node is not responding"},
 		{"no URL", "members --url ftp://x", 2, "--url \"ftp://x\" must be http://host:port"},

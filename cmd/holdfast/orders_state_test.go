@@ -66,6 +66,13 @@ func operateCluster(t *testing.T, size int) (*operated, []string) {
 	return &operated{Node: nodes[0], t: t}, ids
 }
 
+// A clone has no module version, but operators must see which nodes still run the previous release.
+func TestMembersShowRelease(t *testing.T) {
+	slowtest.Skip(t)
+	o, _ := operateCluster(t, 1)
+	o.await("members", "Holdfast release ")
+}
+
 // Each command that changes a node or a shard meets each state. After "Done", repeating it finds nothing to do.
 func TestNodeAndShardCommandsInEveryState(t *testing.T) {
 	slowtest.Long(t)

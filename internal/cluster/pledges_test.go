@@ -78,7 +78,10 @@ func TestCrashOfGuarantorShortensPledge(t *testing.T) {
 // The member that has given a pledge disappears while a firewall isolates the node that holds it.
 func TestPledgeOutlivesItsMember(t *testing.T) {
 	for name, disappear := range map[string]func(*rig, *node){
-		"leaves":      func(r *rig, n *node) { go n.depart(r.within(testTimeout)) },
+		"leaves": func(r *rig, n *node) {
+			ctx := r.within(testTimeout)
+			go func() { _, _ = n.depart(ctx) }() // the test may end first
+		},
 		"is replaced": func(r *rig, n *node) { n.kill(); r.boot(n.self.Addr) },
 	} {
 		t.Run(name, func(t *testing.T) {

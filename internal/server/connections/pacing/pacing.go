@@ -206,7 +206,7 @@ func (p *Pacer) runRounds() {
 		p.awaitRound()
 		p.adjustThrottle(time.Since(began))
 		if p.conf.Lateness() >= criticalAt {
-			time.Sleep(rescuePause)
+			time.Sleep(rescuePause) //nolint:forbidigo // the pause is the purpose, and each caller waits with its own context
 		}
 		p.checkHarm()
 		more = p.grantTurns()

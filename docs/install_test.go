@@ -26,7 +26,7 @@ func TestInstallGuide(t *testing.T) {
 
 	script := `
 		set -eu
-		go -C "$ROOT" mod download
+		go -C "$ROOT" mod tidy -diff # unlike download, also fetches what the tests of dependencies import
 		export GOPROXY="file://$(go env GOMODCACHE)/cache/download" GOSUMDB=off GOFLAGS="$(go env GOFLAGS) -modcacherw"
 		export GOMODCACHE="$PWD/modules" GOBIN="$PWD/bin" GOENV="$PWD/env" GIT_CONFIG_GLOBAL="$PWD/gitconfig"
 		unset GOPRIVATE GONOPROXY GONOSUMDB

@@ -162,7 +162,7 @@ func (c *commandTest) signalAtCount(t *testing.T, count int, s os.Signal) {
 }
 
 func TestSecondRunPasses(t *testing.T) {
-	c := newCommandTest(t, 0)
+	c := newCommandTest(t, time.Second) // a run is incomplete unless a request is sent during the deployment
 	for range 2 {
 		c.start(t)
 		c.checkVerdict(t, 0, "")
@@ -185,7 +185,7 @@ func TestFailureWhileTasksDrain(t *testing.T) {
 }
 
 func TestLostDepositWithoutStore(t *testing.T) {
-	c, lost := newCommandTest(t, 0), false
+	c, lost := newCommandTest(t, time.Second), false
 	c.bank.intercept = func(a *account) int {
 		if _, updates, _ := c.service.readState(); !lost && updates > 0 && a.Sequence == 1 {
 			*a, lost = account{}, true

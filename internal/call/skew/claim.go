@@ -10,8 +10,8 @@ import (
 )
 
 // A Claim states that a caller knows all fields of its protobuf message, except the listed fields. It is "*",
-// followed by a space and a path for each exception, as in "* #2 #3.7". The empty Claim covers no field. It comes from
-// most callers of release 14, and with most requests that are not protobuf. See also [ClaimFor].
+// followed by a space and a path for each exception, as in "* #2 #3.7". The empty Claim covers no field. It comes
+// with most requests that are not protobuf. See also [ClaimFor].
 //
 // A JSON request has a Claim only if its type writes members that it does not read. That Claim is "-", followed by a
 // space and a quoted path for each of them, as in `- "login.hasPassword"`.

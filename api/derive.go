@@ -15,7 +15,7 @@ type derivation struct {
 	// self is the address that New or derive has returned. Handle, HandleFunc and Handler must stay in
 	// the method set of the value type, so their receiver is a copy.
 	self   *Mux
-	parent *Mux // nil for the Mux of New and for the result of current
+	parent *Mux // nil for the Mux of New and for a copy that current has updated
 	// inherited has the parent's fields at the time of the derivation. A field that differs from it
 	// was set on the derived Mux.
 	inherited *Mux
@@ -117,11 +117,15 @@ func (m *Mux) WithOptions(o Options) *Mux {
 
 // Public returns a derived Mux for routes that need no authentication, such as a login
 // page. [Mux.Caller] is not called for these routes, but m still serves them and m's
-// middleware still runs.
+// middleware still runs. A service without users can serve api.New(n).Public() itself.
+//
+// Unless [Mux.User] is set, all clients of public routes are one caller. They share their
+// idempotency keys, so keys should be random.
 //
 // A tenant's entities have IDs such as "acme/42". To keep anonymous clients away from
-// those entities, a public route rejects an {id} that contains a slash. [Webhook] routes
-// and routes with a custom Mux.ID skip this check.
+// those entities, a public route rejects an {id} that contains a slash if any route has a
+// Caller, or if the cluster has served tenants. The latter takes a read from the store for
+// each such ID. [Webhook] routes and routes with a custom Mux.ID skip this check.
 func (m *Mux) Public() *Mux {
 	n := m.derive()
 	n.Caller, n.Security, n.dropsCaller, n.public = nil, Security{}, true, true
@@ -152,12 +156,18 @@ func (m *Mux) attachedCopy() *Mux {
 	return &n
 }
 
-// current returns m with the changes that were made to its ancestors since it was derived.
+// current returns m with the changes that were made to its ancestors since it was derived. Without such changes, it
+// returns m itself, which saves each request several allocations.
 func (m *Mux) current() *Mux {
 	if m.parent == nil {
 		return m
 	}
-	c, old, parent := *m, m.inherited, m.parent.current()
+	old, parent := m.inherited, m.parent.current()
+	if old.hasFieldsOf(parent) {
+		return m
+	}
+
+	c := *m
 	c.parent = nil
 	inherit(&c.Title, old.Title, parent.Title)
 	inherit(&c.Timeout, old.Timeout, parent.Timeout)
@@ -176,6 +186,13 @@ func (m *Mux) current() *Mux {
 	return &c
 }
 
+// hasFieldsOf reports whether all fields that a derived Mux inherits are equal.
+func (m *Mux) hasFieldsOf(o *Mux) bool {
+	return m.Title == o.Title && m.Timeout == o.Timeout && m.MaxBody == o.MaxBody && m.Logger == o.Logger && m.Origins == o.Origins &&
+		m.Security == o.Security && sameFunc(m.Caller, o.Caller) && sameFunc(m.ID, o.ID) && sameFunc(m.User, o.User) &&
+		sameFunc(m.Read, o.Read) && sameFunc(m.Write, o.Write) && sameFunc(m.Error, o.Error)
+}
+
 // inherit replaces a field with the parent's value unless it has been changed from old.
 func inherit[T comparable](field *T, old, parent T) {
 	if *field == old {
@@ -183,12 +200,17 @@ func inherit[T comparable](field *T, old, parent T) {
 	}
 }
 
-// inheritFunc is inherit for function types. A func value is a pointer to its closure. Package reflect
-// exposes only the code pointer, which is the same for all closures of one function literal.
+// inheritFunc is inherit for function types.
 func inheritFunc[F any](field *F, old, parent F) {
-	if *(*unsafe.Pointer)(unsafe.Pointer(field)) == *(*unsafe.Pointer)(unsafe.Pointer(&old)) {
+	if sameFunc(*field, old) {
 		*field = parent
 	}
+}
+
+// sameFunc compares func values, which are pointers to their closures. Package reflect exposes only the code pointer,
+// which is the same for all closures of one function literal.
+func sameFunc[F any](a, b F) bool {
+	return *(*unsafe.Pointer)(unsafe.Pointer(&a)) == *(*unsafe.Pointer)(unsafe.Pointer(&b))
 }
 
 // guard wraps a route's handler in everything that must run before it. Every route passes through it.

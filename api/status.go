@@ -40,9 +40,9 @@ func (rt *route) setStatuses() {
 	rt.status, rt.otherStatuses = statuses[0], slices.Clone(statuses[1:])
 }
 
-// statusFor returns the status of a successful response. chosen is nil unless the route is a function.
+// statusFor returns the status of a function's successful response.
 func (rt *route) statusFor(chosen *chosenStatus) (int, error) {
-	if chosen == nil || chosen.Load() == 0 {
+	if chosen.Load() == 0 {
 		return rt.status, nil
 	}
 	status := int(chosen.Load())

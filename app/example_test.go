@@ -24,7 +24,7 @@ func ExampleMain() { //nolint:testableexamples // it exits the process
 		Greeting string `arg:"--greeting,env:SHOP_GREETING" default:"Welcome" help:"Text of the home page."`
 	}
 	routes := func(n *holdfast.Node) http.Handler {
-		m := api.New(n)
+		m := api.New(n).Public()
 		api.Handle(m, "POST /stock/{id}/deliveries", deliver)
 		m.HandleFunc("GET /{$}", func(w http.ResponseWriter, _ *http.Request) { _, _ = fmt.Fprintln(w, flags.Greeting) })
 		return m

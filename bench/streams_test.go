@@ -79,7 +79,7 @@ func runStreams(spec string) error {
 	if err != nil {
 		return err
 	}
-	m := api.New(node)
+	m := api.New(node).Public()
 	api.Workflow(m, "/replies/{id}", replies)
 	api.Output(m, "GET /replies/{id}/values", replies, values)
 	l, err := new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0")

@@ -225,7 +225,7 @@ func TestReminderInTestGuide(t *testing.T) {
 func TestOrdersWithStrictRetries(t *testing.T) {
 	cfg := strictConfig(orders, prices, budgets)
 	cfg.Handler = func(n *holdfast.Node) http.Handler {
-		m := api.New(n)
+		m := api.New(n).Public()
 		api.Handle(m, "POST /orders/{id}", place)
 		api.Handle(m, "PUT /orders/{id}", placeAtPrice)
 		api.HandleFunc(m, "POST /orders/{id}/payment", payOrder)

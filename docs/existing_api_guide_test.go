@@ -26,7 +26,7 @@ type TopUp struct {
 }
 
 func cardRoutes(n *holdfast.Node) http.Handler {
-	m := api.New(n)
+	m := api.New(n).Public()
 	m.Error = writeCardError
 
 	money := m.WithOptions(api.Options{Query: []string{"*"}, KeyField: "transactionId"})

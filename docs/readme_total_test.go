@@ -39,7 +39,7 @@ var (
 )
 
 func routes(n *holdfast.Node) http.Handler {
-	m := api.New(n)
+	m := api.New(n).Public()
 	api.Handle(m, "GET /accounts/{id}", read)
 	api.Handle(m, "POST /accounts/{id}/deposits", add)
 	return m

@@ -94,7 +94,7 @@ func TestStreamGuideReturnsReply(t *testing.T) {
 
 	cfg := strictConfig(turns, llm)
 	cfg.Handler = func(n *holdfast.Node) http.Handler {
-		m := api.New(n)
+		m := api.New(n).Public()
 		api.Workflow(m, "/turns/{id}", turns)
 		api.Output(m, "GET /turns/{id}/tokens", turns, tokens)
 		return m
@@ -182,7 +182,7 @@ func TestRoomGuideSendsUpdates(t *testing.T) {
 
 	cfg := strictConfig(matches, rooms)
 	cfg.Handler = func(n *holdfast.Node) http.Handler {
-		m := api.New(n)
+		m := api.New(n).Public()
 		api.Socket(m, "GET /matches/{id}/socket", api.SocketConfig[string, Move, Update]{
 			Open: func(ctx context.Context, _ sharding.Router, _ string, _ api.Handshake) (string, error) {
 				return api.CallerOf(ctx).User, nil

@@ -36,7 +36,7 @@ func follow(w *world, clients, keys int, connect client) {
 	t, take := newSeats()
 	list := persistence.Query(t, "list", func(seats map[string]bool, _ struct{}) (map[string]bool, error) { return seats, nil })
 	routes := func(n *holdfast.Node) http.Handler {
-		m := api.New(n)
+		m := api.New(n).Public()
 		api.Handle(m, "GET /whole/{id}", list)
 		api.Handle(m.With(api.Patches), "GET /patches/{id}", list)
 		send := api.Latest(list, func(seats map[string]bool) map[string]bool { return seats })

@@ -45,7 +45,7 @@ func routes(node *holdfast.Node) http.Handler {
 			w.WriteHeader(http.StatusServiceUnavailable)
 		}
 	})
-	metering := api.New(node)
+	metering := api.New(node).Public()
 	api.Handle(metering, "POST /meters/{id}", record)
 	mux.Handle("/meters/", metering)
 	return mux

@@ -36,7 +36,7 @@ func setUp(ctx context.Context, env *app.Env) error {
 }
 
 func routes(node *holdfast.Node) http.Handler {
-	m := api.New(node)
+	m := api.New(node).Public()
 	api.Handle(m, "GET /accounts/{id}", balance)
 	api.Handle(m, "POST /accounts/{id}/deposits", deposit)
 	api.Handle(m, "POST /accounts/{id}/withdrawals", withdraw)

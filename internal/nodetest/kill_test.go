@@ -23,7 +23,7 @@ func TestKilledNodeSendsNoCloseFrame(t *testing.T) {
 	rooms := sharding.NewType[int]("room")
 	scene := sharding.Query(rooms, "scene", func(int, struct{}) ([]api.Numbered[int], error) { return nil, nil })
 	routes := func(n *holdfast.Node) http.Handler {
-		m := api.New(n)
+		m := api.New(n).Public()
 		api.Socket(m, "GET /rooms/{id}", api.SocketConfig[struct{}, int, int]{Send: scene})
 		return m
 	}

@@ -17,7 +17,7 @@ import (
 func socketProgram(_ *cell, f function) program {
 	return program{
 		handler: func(n *holdfast.Node) http.Handler {
-			m := api.New(n)
+			m := api.New(n).Public()
 			m.Logger, m.Timeout = slog.New(slog.DiscardHandler), 5*time.Second
 			api.Socket(m, "GET /tills/{id}", api.SocketConfig[struct{}, string, string]{
 				MessageID: func(name string) string { return name },

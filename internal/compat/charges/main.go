@@ -35,7 +35,7 @@ func main() {
 	addRoutes := declareCommands(accounts)
 
 	routes := func(n *holdfast.Node) http.Handler {
-		m := api.New(n)
+		m := api.New(n).Public()
 		api.Handle(m, "GET /accounts/{id}", read)
 		addRoutes(m)
 		return m

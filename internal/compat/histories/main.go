@@ -44,7 +44,7 @@ func main() {
 	cfg := holdfast.Config{Cluster: "histories"}
 	whole, pruned := declare(&cfg, "whole", 0), declare(&cfg, "pruned", time.Second)
 	cfg.HTTP = &holdfast.HTTP{Handler: func(n *holdfast.Node) http.Handler {
-		m := api.New(n)
+		m := api.New(n).Public()
 		whole(m)
 		pruned(m)
 		return m

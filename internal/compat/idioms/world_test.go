@@ -179,7 +179,7 @@ func (w *world) config(place string) holdfasttest.Config {
 		cfg.Entities = append(cfg.Entities, observed{projection.React("work", orders, projection.From(time.Time{}), react), w})
 	case "route":
 		cfg.Handler = func(n *holdfast.Node) http.Handler {
-			m := api.New(n)
+			m := api.New(n).Public()
 			m.Logger = slog.New(slog.DiscardHandler)
 			api.HandleFunc(m, "POST /run/{id}", func(ctx context.Context, r sharding.Router, id, _ string) (int, error) {
 				return 0, w.function(ctx, r, id)

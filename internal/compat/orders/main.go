@@ -75,7 +75,7 @@ func (s *service) collectDebt(ctx context.Context, w *workflow.Run, _ struct{}) 
 }
 
 func (s *service) routes(n *holdfast.Node) http.Handler {
-	m := api.New(n)
+	m := api.New(n).Public()
 	api.Handle(m, "GET /sums/{id}", s.read)
 	api.Handle(m, "POST /sums/{id}", s.add)
 	api.HandleFunc(m, "POST /orders", s.placeOrder)

@@ -73,7 +73,7 @@ func main() {
 	})
 	orders.Shards, payouts.Shards, payouts.Backoff = 4, 4, time.Second
 	routes := func(n *holdfast.Node) http.Handler {
-		m := api.New(n)
+		m := api.New(n).Public()
 		api.Handle(m, "POST /orders/{id}", place)
 		api.Handle(m, "GET /orders/{id}", read)
 		// The response has read a workflow, and differs each time the function runs.

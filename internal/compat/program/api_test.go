@@ -20,7 +20,7 @@ func TestPackageAPI(t *testing.T) {
 	balance := persistence.Query(accounts, "read", func(a account, _ struct{}) (account, error) { return a, nil })
 	deposits := api.Events(accounts, func(a account) any { return a }, func(r persistence.Recorded[deposited]) any { return r.Event })
 	routes := func(n *holdfast.Node) http.Handler {
-		m := api.New(n)
+		m := api.New(n).Public()
 		m.Title = "bank"
 		m.Status(http.StatusPaymentRequired, errShort)
 		api.Handle(m, "GET /accounts/{id}", balance)

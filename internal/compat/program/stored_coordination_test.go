@@ -97,7 +97,7 @@ func startClub(t *testing.T, path string) *club {
 			t.Error(err)
 		}
 	})
-	m := api.New(c.node)
+	m := api.New(c.node).Public()
 	api.Handle(m, "POST /accounts/{id}/deposits", pay)
 	api.HandleFunc(m, "POST /accounts/{id}/doubled", func(ctx context.Context, r sharding.Router, id string, d deposit) (int, error) {
 		if _, err := pay.Ask(ctx, r, id, d); err != nil {

@@ -23,7 +23,7 @@ func declare[E any](cfg *holdfast.Config, one E, apply func(int, E) int) {
 	deposit := persistence.Handle(accounts, "deposit", func(int, struct{}) ([]E, error) { return []E{one}, nil }, func(n int) before { return before{n} })
 	cfg.Entities = []sharding.Entity{accounts}
 	cfg.HTTP.Handler = func(n *holdfast.Node) http.Handler {
-		m := api.New(n)
+		m := api.New(n).Public()
 		api.Handle(m, "POST /accounts/{id}", deposit)
 		return m
 	}

@@ -46,7 +46,7 @@ func main() {
 	}
 
 	routes := func(n *holdfast.Node) http.Handler {
-		m := api.New(n)
+		m := api.New(n).Public()
 		api.HandleFunc(m, "POST /book/{id}", bookAll)
 		api.Handle(m, "POST /list/{id}", list)
 		return m

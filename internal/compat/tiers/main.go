@@ -27,7 +27,7 @@ func main() {
 		Timeout time.Duration `arg:"--request-timeout" default:"50s" help:"Time limit of a request."`
 	}
 	routes := func(n *holdfast.Node) http.Handler {
-		m := api.New(n)
+		m := api.New(n).Public()
 		api.Handle(m, "POST /accounts/{id}", deposit)
 		api.Handle(m, "POST /rooms/{id}", enter)
 		return http.TimeoutHandler(m, flags.Timeout, "timeout")

@@ -54,7 +54,7 @@ func main() {
 		api.HandleFunc(m, "POST /node/{id}", throughNode)
 
 		// These routes belong to a service in which only a middleware would identify the users.
-		open := api.New(n)
+		open := api.New(n).Public()
 		api.Handle(open, "POST /open/method/{id}", add)
 		api.HandleFunc(open, "POST /open/function/{id}", add.Ask)
 		api.HandleFunc(open, "POST /open/node/{id}", throughNode)

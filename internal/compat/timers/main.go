@@ -71,7 +71,7 @@ func main() {
 	read := sharding.Query(clocks, "read", func(c clock, _ struct{}) (clock, error) { return c, nil })
 
 	routes := func(n *holdfast.Node) http.Handler {
-		m := api.New(n)
+		m := api.New(n).Public()
 		api.Handle(m, "POST /set/{id}", set)
 		api.Handle(m, "POST /read/{id}", read)
 		return m

@@ -40,7 +40,7 @@ func main() {
 		},
 	})
 	routes := func(n *holdfast.Node) http.Handler {
-		m := api.New(n)
+		m := api.New(n).Public()
 		api.Handle(m, "POST /accounts/{id}", deposit)
 		return m
 	}

@@ -37,7 +37,7 @@ func main() {
 	payments.Backoff, payments.Shards, orders.Shards = 4*time.Second, 12, 7
 	routes := func(n *holdfast.Node) http.Handler {
 		press(n)
-		m := api.New(n)
+		m := api.New(n).Public()
 		api.Workflow(m, "/orders/{id}", orders)
 		mux := http.NewServeMux()
 		mux.Handle("/", m)

@@ -149,7 +149,7 @@ func TestFailingCallsGiveWay(t *testing.T) {
 func TestFailingSocketMessagesAreReported(t *testing.T) {
 	t.Parallel()
 	routes := func(n *holdfast.Node) http.Handler {
-		m := api.New(n)
+		m := api.New(n).Public()
 		api.Socket(m, "GET /devices/{id}", api.SocketConfig[int, string, string]{
 			Receive: func(context.Context, sharding.Router, string, int, string) (*string, error) { panic("no meter") },
 		})

@@ -79,7 +79,7 @@ var (
 )
 
 func doorRoutes(n *holdfast.Node) http.Handler {
-	m := api.New(n)
+	m := api.New(n).Public()
 	m.Logger = slog.New(slog.DiscardHandler)
 	api.Socket(m, "GET /locks/{id}", api.SocketConfig[int, string, string]{
 		Open: func(ctx context.Context, r sharding.Router, id string, _ api.Handshake) (int, error) {

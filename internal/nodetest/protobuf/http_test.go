@@ -41,7 +41,7 @@ func newHTTPService() holdfasttest.Config {
 	})
 
 	return holdfasttest.Config{Runs: 1, Nodes: 1, Entities: []sharding.Entity{rides, trips}, Handler: func(n *holdfast.Node) http.Handler {
-		m := api.New(n)
+		m := api.New(n).Public()
 		api.Handle(m, "POST /rides/{id}", store)
 		api.Handle(m, "POST /rides/{id}/{rider_name}", store)
 		api.Handle(m, "GET /rides/{id}", get)

@@ -76,7 +76,7 @@ func (p *payment) UnmarshalJSONFrom(d *jsontext.Decoder) error {
 // Paths, queries and validation tags apply to such a request, as they do with Go 1.26 and in release 12.
 func TestStreamingRequestKeepsFields(t *testing.T) {
 	routes := func(n *holdfast.Node) http.Handler {
-		m := api.New(n)
+		m := api.New(n).Public()
 		echo := func(_ context.Context, _ sharding.Router, _ string, p payment) (payment, error) { return p, nil }
 		api.HandleFunc(m, "POST /pay/{id}/{unit}", echo)
 		api.HandleFunc(m, "GET /pay/{id}", echo)

@@ -21,7 +21,7 @@ import (
 // A request has the key that it had in release 12 with Go 1.26, so a retry is recognized after a rebuild.
 func TestGoldenKeyOfRequest(t *testing.T) {
 	routes := func(n *holdfast.Node) http.Handler {
-		m := api.New(n)
+		m := api.New(n).Public()
 		api.HandleFunc(m, "POST /pay/{id}", func(ctx context.Context, _ sharding.Router, _ string, _ struct{ Memo string }) (string, error) {
 			return sharding.Key(ctx), nil
 		})

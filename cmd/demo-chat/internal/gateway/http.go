@@ -44,6 +44,7 @@ func (g *Gateway) handler() http.Handler {
 	m := api.New(g.node)
 	m.ServeMux = http.NewServeMux() // removes the OpenAPI document; the manual describes the protocol
 	m.Logger, m.Read, m.Error = g.cfg.Logger, g.readRequest, writeError
+	m.User = api.BearerToken                // a renewal depends on its token, so clients must not share their idempotency keys
 	m.Origins.AddInsecureBypassPattern("/") // names are not protected, so any site may request a token
 	page.Routes(m.ServeMux, g.cfg.Peers)
 	m.HandleFunc("GET /nodes", func(w http.ResponseWriter, _ *http.Request) {

@@ -27,7 +27,7 @@ func main() {
 		return []api.Numbered[int]{{Message: count}}, nil
 	})
 	routes := func(n *holdfast.Node) http.Handler {
-		m := api.New(n)
+		m := api.New(n).Public()
 		m.Timeout = f.RequestTimeout
 		api.Socket(m, "GET /devices/{id}", api.SocketConfig[int, int, int]{
 			Send: outbox,

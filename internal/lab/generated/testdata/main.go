@@ -16,7 +16,7 @@ var (
 )
 
 func routes(n *holdfast.Node) http.Handler {
-	m := api.New(n)
+	m := api.New(n).Public()
 	api.Handle(m, "POST /pages/{id}/visits", visit)
 	return m
 }

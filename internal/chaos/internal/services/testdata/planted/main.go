@@ -137,7 +137,7 @@ func sumStatement(ctx context.Context, _ sharding.Router, id string, _ struct{})
 }
 
 func routes(n *holdfast.Node) http.Handler {
-	m := api.New(n)
+	m := api.New(n).Public()
 	m.HandleFunc("POST /accounts", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintf(w, `{"id":%q}`, rand.Text()) })
 	if mistake == "stale-cache" {
 		api.HandleFunc(m, "GET /accounts/{id}", readThroughCache)

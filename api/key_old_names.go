@@ -1,6 +1,8 @@
 package api
 
 import (
+	"cmp"
+	"context"
 	"fmt"
 	"maps"
 	"net/http"
@@ -10,16 +12,33 @@ import (
 	"strings"
 
 	"github.com/holdfast-go/holdfast/httpapi"
+	"github.com/holdfast-go/holdfast/internal/call/requestlog"
 	"github.com/holdfast-go/holdfast/internal/encoding/unicode15"
 )
 
-// The digests in this file are part of the names of records. If the lists of headers change, nodes of different
-// releases no longer recognize each other's retries.
+// Old stored data: releases up to 15 named the attempts of some requests by a digest of their headers. This file
+// reproduces that name, so that a retry still finds their responses. The lists of headers are part of the stored format, and
+// must not change. They never separate two requests: a retry that finds nothing under this name continues under anyHeaders.
 
-// senderOf returns a digest of everything that could tell a middleware who has sent a request. Without
-// a Caller, a recorded response is replayed only if this matches, because two users may choose the same
-// key.
-func senderOf(r *http.Request) string {
+// anyHeaders replaces the digest in the seriesName of this release's attempts.
+const anyHeaders = "*"
+
+// hadHeadersInName reports whether earlier releases have named the attempts of a request by its headers.
+func (m *Mux) hadHeadersInName(r *http.Request) bool {
+	return CallerOf(r.Context()).User == "" || m.Read != nil
+}
+
+// findOldSeries returns the last part of the seriesName of a request for which hadHeadersInName is true. It is anyHeaders
+// unless an earlier release has started an attempt.
+func (k *key) findOldSeries(ctx context.Context, r *http.Request) (string, error) {
+	// Release 15 nodes: this record leads them to the attempts of this release. A read will be enough without them.
+	headers := headersDigest(r)
+	first, err := requestlog.Put(ctx, k.log, k.seriesName(r, k.owner, headers), attemptStart{Sender: anyHeaders})
+	return cmp.Or(first.Sender, headers), err
+}
+
+// rawHeadersDigest is like headersDigest, but includes the headers of proxies.
+func rawHeadersDigest(r *http.Request) string {
 	var text strings.Builder
 	if host := hostNameOf(r.Host); host != noSite {
 		fmt.Fprintln(&text, host)
@@ -39,7 +58,7 @@ func senderOf(r *http.Request) string {
 	return digest(text.String())
 }
 
-// noSite is the result of hostNameOf for a host that selects a node instead of a tenant.
+// noSite is the result of hostNameOf for a host that is an address.
 const noSite = "localhost"
 
 // hostNameOf returns the name in a Host header, or noSite for an address.
@@ -60,18 +79,15 @@ func differsBetweenAttempts(header string) bool {
 	return strings.HasPrefix(header, "X-B3-") || strings.HasPrefix(header, "X-Datadog-")
 }
 
-// clientOf is like senderOf, but ignores the network path of the request, which a retry cannot repeat. Both return the
-// same digest for a request that has no headers about its path.
-func clientOf(r *http.Request) string {
+// headersDigest returns the last part of the seriesName that releases 14 and 15 have given a request.
+func headersDigest(r *http.Request) string {
 	client := *r
 	client.Header = r.Header.Clone()
 	maps.DeleteFunc(client.Header, func(name string, _ []string) bool { return describesPath(name) })
-
-	// The site that the client has addressed may select a tenant.
 	for _, site := range forwardedSites(r) {
 		client.Header.Add("X-Forwarded-Host", site)
 	}
-	return senderOf(&client)
+	return rawHeadersDigest(&client)
 }
 
 // forwardedSites returns the host names that proxies have reported, other than the request's own.
@@ -94,8 +110,7 @@ func forwardedSites(r *http.Request) []string {
 	return sites
 }
 
-// describesPath reports whether a proxy or a library adds a header to describe a connection or a single attempt. Names
-// cannot be matched by prefixes such as X-Forwarded-, because proxies also use those for the user's identity.
+// describesPath reports whether headersDigest omits a header that rawHeadersDigest includes.
 func describesPath(header string) bool {
 	switch header {
 	case // the client's address

@@ -24,6 +24,8 @@
 //  4. "Not run" is never reported for a command that an earlier run may have executed. The run is aborted
 //     instead: it sends nothing more, and its result is discarded.
 //  5. A run that omits a command of an earlier run cannot report that nothing has changed (omitted.go).
+//  6. A command that has changed its receiver does not run again with another request. The receiver checks that, or
+//     for a conditional ID the sender (changed.go).
 //
 // A failed command through a Job's router aborts the Job, which therefore never acts on that failure. The
 // journal prescribes no order and holds neither requests nor the replies of commands. TestMatrix crosses
@@ -50,15 +52,14 @@
 //
 // # Functions that wait by failing
 //
-// A Step or a reminder may poll with a command, retry after a rejection or put the time into a request.
-// Their IDs are therefore conditional: they include the request, and the receiver records them only if
-// the command changes it. A handler that receives such an ID derives conditional IDs too. Signals, and
-// commands with an unrelated context, have conditional IDs in every place. Results of Record are kept even
-// if the handler changes nothing, so a function that polls such a handler needs a live call (stalled.go).
+// A Step or a reminder may poll with a command, or retry after a rejection. Their IDs are therefore
+// conditional: they include the request, and the receiver records them only if the command changes it.
+// A handler that receives such an ID derives conditional IDs too. Signals, and commands with an
+// unrelated context, have conditional IDs in every place. Results of Record are kept even if the handler
+// changes nothing, so a function that polls such a handler needs a live call (stalled.go).
 //
-// Any function may also fail until a query has another reply, or until a failed command succeeds. Replay
-// would then block it permanently, so it ends after a few failed runs. Only the failures of a handler's
-// ordinary commands are replayed without a limit.
+// Any function may also fail until a query has another reply. Replay would then block it permanently, so
+// the replay of queries ends after a few failed runs.
 //
 // # Concurrency
 //

@@ -22,8 +22,12 @@ type earlier struct {
 	lastChanges map[string]int
 }
 
-func (x *earlier) indexIntent(intent entry) {
+func (x *journal) indexIntent(intent entry) {
 	i := len(x.intents)
+	if intent.To != nil && Conditional(intent.ID) {
+		place := placeOf(*intent.To, intent.Record)
+		x.unmatched = withEntry(x.unmatched, place, append(x.unmatched[place], i))
+	}
 	x.intents, x.standing = append(x.intents, intent), withEntry(x.standing, intent.ID, i)
 	for _, entity := range intent.entities() {
 		x.byEntity = withEntry(x.byEntity, entity, append(x.byEntity[entity], i))

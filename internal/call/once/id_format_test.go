@@ -12,7 +12,7 @@ func TestGoldenHashes(t *testing.T) {
 	to, v := Target{Type: text, ID: text, Method: text}, New(Config{Caller: text, ID: "key"})
 
 	goldentest.Check(t, to.entityHash(), "e0a7b0fade9fbb8705c7")
-	goldentest.Check(t, to.queryHash([]byte(text)), "481c932f7b6c44c43c2cea97")
+	goldentest.Check(t, to.queryHash([]byte(text), ""), "481c932f7b6c44c43c2cea97")
 	goldentest.Check(t, Naming{}.recordHash(text), "27a71b7bfd3e5be3e5cb")
 	goldentest.Check(t, series{to: to, manual: text}.hash(), "f44e83c95693f0a2cde1")
 	goldentest.Check(t, v.journalID(&command{series: series{to: to}}, 1), "key/bf81dc29b24f90c7cc63d307")

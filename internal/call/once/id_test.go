@@ -33,7 +33,7 @@ func TestGoldenIDs(t *testing.T) {
 			_, _ = v.Send(t.Context(), once.Command{
 				Naming: once.Naming{Lane: tt.lane}, To: once.Target{Type: "account", ID: "anna", Method: "pay", Shard: 3},
 				Request: func() []byte { return []byte("10") },
-				Deliver: func(id string) once.Result {
+				Deliver: func(id string, _ once.Aliases) once.Result {
 					got = append(got, id)
 					return once.Result{}
 				},

@@ -98,8 +98,7 @@
 //     history as the one that the store used before. Both hold even if the host name starts
 //     resolving to a different server.
 //  9. With a synchronous standby, a write is acknowledged only when the standby has it. The same
-//     applies to the result of a repeated command. The exception is synchronous_commit=local, for
-//     which Open logs a warning.
+//     applies to the result of a repeated command. No value of synchronous_commit changes that.
 //  10. The journal, views and tools all authenticate in the same way, and support every login
 //     method that the guides describe.
 //  11. The store rejects a connection pooler that shares server sessions between clients, before

@@ -57,9 +57,9 @@ func blockCancels(conn *pgx.Conn, block bool) {
 }
 
 // waitingSQL reports whether a commit of this application that started before $1 is waiting for a standby, provided
-// that this session's commits would wait too. It also returns $1, which defaults to the current time.
+// that the server still requires one. It also returns $1, which defaults to the current time.
 const waitingSQL = `
-SELECT current_setting('synchronous_standby_names') <> '' AND current_setting('synchronous_commit') <> 'local' AND EXISTS (
+SELECT current_setting('synchronous_standby_names') <> '' AND EXISTS (
 	SELECT FROM pg_stat_activity
 	WHERE wait_event = 'SyncRep' AND query_start < coalesce($1::timestamptz, now())
 	AND datname = current_database() AND usename = session_user AND application_name = current_setting('application_name')

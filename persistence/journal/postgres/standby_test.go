@@ -134,25 +134,15 @@ func TestWaitingCommitsHiddenFromUser(t *testing.T) {
 	mustAppend(t, s, adding(claimed(t, s, 1), "a", 0, "1"))
 }
 
-func TestLocalCommitsWithSynchronousStandby(t *testing.T) {
+func TestLocalCommitsWaitForStandby(t *testing.T) {
 	r := startReplicated(t)
-	const local = "&synchronous_commit=local"
-	for url, want := range map[string]int{r.url: 0, r.url + local: 1, urlOf(server) + local: 0} {
-		if log := captureLog(t, url); strings.Count(log, "synchronous standby") != want {
-			t.Errorf("%s: got log %q, want %d warnings about the standby", url, log, want)
-		}
-	}
+	s := closing(t, open(t, postgres.Config{URL: r.url + "&synchronous_commit=local", Timeout: 2 * time.Second}))
+	unconfirmed := other(t, s)
 
-	// The setting is kept, and the waiting commits of other nodes do not delay such a store.
-	waiting := closing(t, open(t, postgres.Config{URL: r.url, Timeout: 2 * time.Second}))
-	unconfirmed := other(t, waiting)
 	succeed(t, r.standby.Stop("immediate"))
-	if err := appendOne(t.Context(), waiting, unconfirmed); !errors.Is(err, journal.ErrUnknown) {
+	if err := appendOne(t.Context(), s, unconfirmed); !errors.Is(err, journal.ErrUnknown) {
 		t.Errorf("got %v, want ErrUnknown", err)
 	}
-
-	s := closing(t, open(t, postgres.Config{URL: r.url + local}))
-	mustAppend(t, s, adding(claimed(t, s, 1), "a", 0, "1"))
 }
 
 // captureLog returns the log of a store that writes one event.

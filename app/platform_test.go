@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/holdfast-go/holdfast"
+	"github.com/holdfast-go/holdfast/internal/remote"
 )
 
 // onMetadata serves the metadata of a task with an address.
@@ -53,9 +54,16 @@ func TestECSTaskSetsAddressAndVersion(t *testing.T) {
 	}
 }
 
+func TestNodeAdvertisesItsOnlyAddress(t *testing.T) {
+	got, err := configured(t, testProgram(), "--cluster-addr 127.0.0.2:25520 --management-addr 127.0.0.2:9002")
+	if err != nil || got.Host != "127.0.0.2" {
+		t.Errorf("got %q, %v; want 127.0.0.2", got.Host, err)
+	}
+}
+
 func TestNoTaskOutsideECS(t *testing.T) {
 	t.Setenv("ECS_CONTAINER_METADATA_URI_V4", "")
-	if got, err := configured(t, testProgram(), ""); err != nil || got.Task != nil || got.Host != ownAddress() {
+	if got, err := configured(t, testProgram(), ""); err != nil || got.Task != nil || got.Host != remote.DefaultHost("") {
 		t.Errorf("got %v, %v, %v, want this machine's address and no task", got.Host, got.Task, err)
 	}
 }

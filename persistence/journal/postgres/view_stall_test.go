@@ -7,6 +7,7 @@ import (
 	"database/sql"
 	"log/slog"
 	"strconv"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -83,4 +84,35 @@ func TestViewSharesTransactionsAfterStall(t *testing.T) {
 		}
 		send()
 	}
+}
+
+// The server ends a handler's statement even if no request to cancel it arrives, as behind RDS Proxy.
+func TestServerLimitsStatementOfView(t *testing.T) {
+	slowtest.Skip(t)
+	_, url := newDatabase(t)
+	accounts := persistence.NewType("account", func(_, n int) int { return n })
+	note := persistence.Handle(accounts, "note", func(_, n int) ([]int, error) { return []int{n}, nil }, func(n int) int { return n })
+
+	var ended atomic.Bool
+	view := projection.New(projection.Config[int, *sql.Tx]{
+		Name: "lines", Source: accounts, View: projection.PostgreSQL(openView(t, postgres.Config{URL: url})), Timeout: time.Second,
+		Handle: func(ctx context.Context, tx *sql.Tx, _ projection.Envelope[int]) error {
+			_, err := tx.ExecContext(context.WithoutCancel(ctx), "SELECT pg_sleep(3600)")
+			ended.Store(true)
+			return err
+		},
+	})
+	node, err := holdfast.Start(t.Context(), holdfast.Config{
+		Cluster: "bank", Entities: []sharding.Entity{accounts, view}, Journal: memory.New(), Logger: slog.New(slog.DiscardHandler),
+		Host: "127.0.0.1", ClusterPort: -1, ManagementPort: -1, Timing: patienttest.Timing(), Shutdown: patienttest.Shutdown(),
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = node.Shutdown(context.Background()) })
+
+	if _, err := note.Ask(t.Context(), node, "a", 1); err != nil {
+		t.Fatal(err)
+	}
+	waittest.Until(t, "the end of the statement", ended.Load)
 }

@@ -101,8 +101,8 @@
 //     applies to the result of a repeated command. No value of synchronous_commit changes that.
 //  10. The journal, views and tools all authenticate in the same way, and support every login
 //     method that the guides describe.
-//  11. The store rejects a connection pooler that shares server sessions between clients, before
-//     it has changed any session setting.
+//  11. Behind a connection pooler, the store changes no session setting until it has proved that the
+//     session is its own. It rejects a pooler that shares sessions between clients.
 //  12. Calls that access the claim rows, which record the current generation of each cluster,
 //     never wait for reads or appends, unless a full server leaves them no connection of their own.
 //  13. Unused connections are closed. If the server has reached its connection limit, calls
@@ -131,7 +131,7 @@ package postgres
 //     TestStoreAcceptsOnlyItsOwnHistory
 //   - Guarantee 9: TestAcknowledgmentWaitsForStandby, TestLocalCommitsWithSynchronousStandby
 //   - Guarantee 10: TestBankRunsWithEachLoginOfGuides, TestPasswordIsReadAgain, TestClientCertificate
-//   - Guarantee 11: TestSessionSharingPoolerIsRejected
+//   - Guarantee 11: TestSessionSharingPoolerIsRejected, TestBusyPooler
 //   - Guarantee 12: TestArbiterWhileOtherConnectionsAreBusy
 //   - Guarantee 13: TestIdleConnectionsAreClosed, TestCallsWhenServerIsFull, TestCallsWithTwoConnections,
 //     TestSpareArbiterConnectionIsShared

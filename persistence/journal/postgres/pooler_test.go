@@ -12,6 +12,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -23,6 +24,7 @@ import (
 	"github.com/holdfast-go/holdfast/bootstrap/discovery/static"
 	"github.com/holdfast-go/holdfast/internal/testkit/patienttest"
 	"github.com/holdfast-go/holdfast/internal/testkit/porttest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/postgres"
@@ -88,6 +90,42 @@ func TestSessionSharingPoolerIsRejected(t *testing.T) {
 			}
 		}
 		keepsDefaults(t, url+"&default_query_exec_mode=exec")
+	}
+}
+
+// Other clients make a pooler choose its sessions unpredictably. The verdict must not depend on that.
+func TestBusyPooler(t *testing.T) {
+	for mode, accepted := range map[string]bool{"transaction": false, "session": true} {
+		url, schema := pool(t, mode), freshSchema(t)
+		open(t, postgres.Config{URL: server.URL(), Schema: schema})
+
+		ctx, cancel := context.WithCancel(t.Context())
+		var clients sync.WaitGroup
+		for i := range 4 {
+			conn := connect(t, url+"&default_query_exec_mode=simple_protocol")
+			clients.Go(func() {
+				const query = "SELECT count(*) FROM pg_settings, pg_sleep($1) WHERE source = 'session' AND name <> 'application_name'"
+				for ctx.Err() == nil {
+					var changed int
+					if err := conn.QueryRow(t.Context(), query, 0.001*float64(i)).Scan(&changed); err != nil || changed > 0 {
+						t.Errorf("%s mode: another program has %d changed settings (%v), want none", mode, changed, err)
+						return
+					}
+				}
+			})
+		}
+
+		for range slowtest.Size(20, 200) {
+			s, err := postgres.Open(t.Context(), postgres.Config{URL: url, Schema: schema, ReadOnly: true})
+			if err == nil {
+				err = s.Close()
+			}
+			if (err == nil) != accepted {
+				t.Errorf("%s mode: got %v, want accepted = %t", mode, err, accepted)
+			}
+		}
+		cancel()
+		clients.Wait()
 	}
 }
 

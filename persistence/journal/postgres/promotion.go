@@ -112,11 +112,13 @@ func (h *history) markFormerPrimary(ctx context.Context, conn *pgconn.PgConn) er
 	if h.timeline.Load() == nil || h.markedFormer.Load() { // only nodes write marks
 		return nil
 	}
-	if _, err := querySimple(ctx, conn, "SET synchronous_commit = local"); err != nil { // its standby is gone
-		return err
-	}
 	loss := mark.Encode(mark.Loss{ID: rand.Text(), To: time.Now().UTC(), Possible: true})
-	_, err := conn.ExecParams(ctx, h.sql.setRow, [][]byte{[]byte(mark.PossibleLossRow), []byte(loss.Owner)}, nil, nil, nil).Close()
+
+	// The server's standby is gone. The setting lasts only for the batch, because a pooler may share the session.
+	var batch pgconn.Batch
+	batch.ExecParams("SELECT set_config('synchronous_commit', 'local', true)", nil, nil, nil, nil)
+	batch.ExecParams(h.sql.setRow, [][]byte{[]byte(mark.PossibleLossRow), []byte(loss.Owner)}, nil, nil, nil)
+	err := conn.ExecBatch(ctx, &batch).Close()
 	h.markedFormer.Store(err == nil)
 	return err
 }

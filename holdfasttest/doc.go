@@ -60,5 +60,6 @@
 //
 // In addition to the test's own checks, a run fails if a durable entity breaks the
 // rules of package persistence: a command must not modify the state passed to it,
-// and Apply must be deterministic.
+// and Apply must be deterministic. It also fails if a caller waits for a workflow whose
+// branches cannot continue, for example because one waits for a channel.
 package holdfasttest

@@ -2,10 +2,11 @@ package holdfasttest
 
 import (
 	"fmt"
-	"strings"
 	"sync/atomic"
 	"testing/synctest"
 	"time"
+
+	"github.com/holdfast-go/holdfast/internal/testkit/stacks"
 )
 
 // watch detects a stalled run. It runs outside the bubble, because virtual time
@@ -19,7 +20,7 @@ type watch struct {
 
 	// The bubble requests a list of its goroutines on wantsDump, and receives it on dumped.
 	wantsDump chan struct{}
-	dumped    chan []goroutine
+	dumped    chan []stacks.Goroutine
 }
 
 // beatEvery is virtual time, lookEvery real time.
@@ -45,10 +46,10 @@ func (w *watch) beat(done <-chan struct{}) {
 
 // await returns the result of the run, or the reason why it is stalled. A slow
 // machine cannot cause a false alarm: a run is stalled only if none of its
-// goroutines is runnable and one is waiting for something outside the bubble.
+// goroutines is runnable and one is waiting for a lock or for something outside the bubble.
 func (w *watch) await(ended <-chan string) string {
-	processDumper.working.Add(1)
-	defer processDumper.working.Add(-1)
+	stacks.Process.Working.Add(1)
+	defer stacks.Process.Working.Add(-1)
 	tick := time.NewTicker(lookEvery)
 	defer tick.Stop()
 
@@ -60,7 +61,7 @@ func (w *watch) await(ended <-chan string) string {
 		case failure := <-ended:
 			return failure
 		case <-w.wantsDump:
-			w.dumped <- processDumper.awaitDump().bubbles[w.bubble]
+			w.dumped <- stacks.Process.AwaitDump().Bubbles[w.bubble]
 			w.beats.Add(1) // waiting for the watch is not a stall
 			continue
 		case <-tick.C:
@@ -74,13 +75,13 @@ func (w *watch) await(ended <-chan string) string {
 			continue
 		}
 
-		all, ok := processDumper.tryDump(looked)
+		all, ok := stacks.Process.TryDump(looked)
 		if !ok {
 			continue
 		}
 		looked = time.Now()
 
-		why := describeStall(all.bubbles[w.bubble])
+		why := describeStall(all.Blocker(w.bubble))
 		still++
 		if why == "" {
 			still = 0
@@ -91,36 +92,23 @@ func (w *watch) await(ended <-chan string) string {
 	}
 }
 
-// describeStall describes the goroutine that keeps virtual time from advancing. It
-// returns "" if there is none, or if any goroutine can continue, because the run
-// may then just be slow.
-func describeStall(bubble []goroutine) string {
-	var waits *goroutine
-	for _, g := range bubble {
-		switch {
-		case strings.Contains(g.state, "(durable)"), strings.Contains(g.state, "Mutex."):
-			// It waits for another one of the bubble.
-		case g.waitsForSystem(), strings.HasPrefix(g.state, "chan "), strings.HasPrefix(g.state, "select"), strings.HasPrefix(g.state, "sync."):
-			waits = &g
-		default:
-			// It is runnable, or waits inside the runtime, for example for the garbage collector or a stack dump.
-			return ""
-		}
-	}
+// branchRemedy is added to the description of a goroutine that may be a branch.
+const branchRemedy = "The branches of a workflow must wait for each other with Run.Await."
 
-	if waits == nil {
+// describeStall describes the goroutine that keeps virtual time from advancing. It returns "" if g is nil.
+func describeStall(g *stacks.Goroutine) string {
+	var cause string
+	switch {
+	case g == nil:
 		return ""
+	case g.WaitsForSystem():
+		cause = "waits for the operating system, for example for a socket: reach the application through Cluster.Client, and replace other servers by functions in memory."
+	case g.WaitsForLock():
+		cause = "waits for a lock whose holder cannot continue, because such a wait stops virtual time. " + branchRemedy
+	default:
+		cause = fmt.Sprintf("waits for something that was made outside of the run (%s): make channels, timers and wait groups inside the function that Run calls, or when the node starts. %s", g.State, branchRemedy)
 	}
-	cause := fmt.Sprintf("waits for something that was made outside of the run (%s): make channels, timers and wait groups inside the function that Run calls, or when the node starts", waits.state)
-	if waits.waitsForSystem() {
-		cause = "waits for the operating system, for example for a socket: reach the application through Cluster.Client, and replace other servers by functions in memory"
-	}
-	return fmt.Sprintf("The run stands still. A goroutine %s. It is here:\n\n%s\n", cause, waits.stack)
-}
-
-// waitsForSystem reports whether g waits for the operating system, or for a descriptor that another goroutine is using.
-func (g goroutine) waitsForSystem() bool {
-	return g.state == "IO wait" || g.state == "syscall" || (g.state == "semacquire" && strings.Contains(g.stack, "internal/poll."))
+	return fmt.Sprintf("The run stands still. A goroutine %s It is here:\n\n%s\n", cause, g.Stack)
 }
 
 // endWithin is how long the program's goroutines may outlive their node.
@@ -132,9 +120,9 @@ func (w *watch) awaitGoroutines() string {
 		synctest.Wait()
 		w.wantsDump <- struct{}{}
 
-		var left *goroutine
+		var left *stacks.Goroutine
 		for _, g := range <-w.dumped {
-			if strings.Contains(g.state, "(durable)") { // after Wait, this excludes only the caller
+			if g.IsDurable() { // after Wait, this excludes only the caller
 				left = &g
 			}
 		}
@@ -142,7 +130,7 @@ func (w *watch) awaitGoroutines() string {
 			return ""
 		}
 		if time.Since(began) >= endWithin {
-			return fmt.Sprintf("A goroutine started by the program or the test is still running %v after all nodes stopped. It must exit when its node stops or its context is done. It is here:\n\n%s\n", endWithin, left.stack)
+			return fmt.Sprintf("A goroutine started by the program or the test is still running %v after all nodes stopped. It must exit when its node stops or its context is done. %s It is here:\n\n%s\n", endWithin, branchRemedy, left.Stack)
 		}
 	}
 }

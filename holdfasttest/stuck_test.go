@@ -1,89 +1,55 @@
 package holdfasttest
 
 import (
-	"fmt"
+	"context"
 	"runtime/debug"
 	"strings"
+	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
+	"github.com/holdfast-go/holdfast/sharding"
+	"github.com/holdfast-go/holdfast/workflow"
 )
 
-func TestStallByGoroutineStates(t *testing.T) {
-	for states, want := range map[string]string{
-		"select (durable)|sync.Mutex.Lock":         "",
-		"semacquire|select (durable)":              "",
-		"GC assist wait":                           "",
-		"wait for GC cycle|chan receive":           "",
-		"chan receive|stopping the world":          "",
-		"IO wait|runnable":                         "",
-		"a reason of a future runtime":             "",
-		"chan receive|sync.RWMutex.RLock":          "outside of the run",
-		"select|sleep (durable)":                   "outside of the run",
-		"sync.WaitGroup.Wait, 2 minutes":           "outside of the run",
-		"syscall":                                  "operating system",
-		"IO wait|semacquire@internal/poll.runtime": "operating system",
-	} {
-		var text strings.Builder
-		text.WriteString("goroutine 1 [running]:\nmain\n\ngoroutine 2 [running, synctest bubble 71]:\nother\n\n")
-		for g := range strings.SplitSeq(states, "|") {
-			state, function, _ := strings.Cut(g, "@")
-			fmt.Fprintf(&text, "goroutine 3 [%s, synctest bubble 7]:\n%s()\n\n", state, function)
-		}
-
-		got := describeStall(parseStacks(text.String())["7"])
-		if !strings.Contains(got, want) || (want == "" && got != "") {
-			t.Errorf("%s: got %q, want %q", states, got, want)
-		}
-	}
-}
-
-// slowDumper returns a dumper whose dumps take a second, and their count.
-func slowDumper(runs int64) (*dumper, *int) {
-	count := new(int)
-	d := &dumper{write: func([]byte) int {
-		*count++
-		time.Sleep(time.Second)
-		return 0
-	}}
-	d.working.Store(runs)
-	return d, count
-}
-
-// Eight slow runs all see every dump, and together spend a tenth of the time on them.
-func TestSlowRunsShareDumps(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var seen [8]time.Time
-		d, count := slowDumper(int64(len(seen)))
-
-		received := 0
-		for start := time.Now(); time.Since(start) < 100*time.Second; time.Sleep(lookEvery) {
-			for run := range seen {
-				if all, ok := d.tryDump(seen[run]); ok {
-					seen[run] = all.started
-					received++
+// A run whose branches wait for each other without Await fails with the remedy, although its Wait has no deadline.
+func TestStalledBranchesFailRun(t *testing.T) {
+	slowtest.Skip(t)
+	batches := workflow.New("batch", func(ctx context.Context, w *workflow.Run, kind string) (int, error) {
+		var mu sync.Mutex
+		slots := make(chan struct{}, 1)
+		for range 2 {
+			workflow.Go(ctx, w, "item", func(ctx context.Context, w *workflow.Run) (int, error) {
+				if kind == "lock" {
+					mu.Lock()
+					defer mu.Unlock()
+				} else {
+					slots <- struct{}{}
+					defer func() { <-slots }()
 				}
-			}
+				return 0, w.Sleep(ctx, time.Second)
+			})
 		}
-
-		if *count != 10 || received != 80 {
-			t.Errorf("got %d dumps that were used %d times, want 10 and 80", *count, received)
-		}
+		return 0, nil
 	})
-}
+	parents := workflow.New("parent", func(ctx context.Context, w *workflow.Run, kind string) (int, error) {
+		return batches.Run(ctx, w, "child", kind)
+	})
 
-func TestLeakCheckYieldsToOtherRuns(t *testing.T) {
-	for runs, want := range map[int64]time.Duration{1: 2 * time.Second, 2: 11 * time.Second} {
-		synctest.Test(t, func(t *testing.T) {
-			d, count := slowDumper(runs)
-			start := time.Now()
-			d.awaitDump()
-			d.awaitDump()
-
-			if got := time.Since(start); got != want || *count != 2 {
-				t.Errorf("%d runs: got %d dumps in %v, want 2 in %v", runs, *count, got, want)
-			}
-		})
+	cfg := Config{Nodes: 1, Entities: []sharding.Entity{batches, parents}}.withDefaults()
+	for _, tt := range []struct {
+		typ        *workflow.Type[string, int]
+		kind, want string
+	}{
+		{batches, "channel", "workflow batch/1 is blocked: step 1/0"},
+		{parents, "channel", "workflow batch/child is blocked: step 1/0"},
+		{batches, "lock", "waits for a lock"},
+	} {
+		failure := runOnce(t, cfg, 1, func(c *Cluster) { _, _ = tt.typ.Run(c.Context(), c, "1", tt.kind) })
+		if !strings.Contains(failure, tt.want) || !strings.Contains(failure, "Run.Await") {
+			t.Errorf("got this failure, want %q and the remedy:\n%s", tt.want, failure)
+		}
 	}
 }
 

@@ -168,8 +168,9 @@ func (w *walker) visitCall(call *ast.CallExpr, v visit) {
 		w.report(call.Pos(), effect{Kind: kindOf(f.named), Call: displayName(f.named)}, v)
 	case w.routesThroughNode(call):
 		w.report(call.Pos(), effect{Kind: nodeCall}, v)
-	case f.named.Pkg() != nil && slices.Contains([]string{"sort", "slices", "maps", "strings"}, f.named.Pkg().Path()):
-		for _, arg := range call.Args { // these packages call their arguments before they return
+	case libraryName(f.named) == "workflow.Run.Await",
+		f.named.Pkg() != nil && slices.Contains([]string{"sort", "slices", "maps", "strings"}, f.named.Pkg().Path()):
+		for _, arg := range call.Args { // these functions call their arguments before they return
 			if _, ok := w.info.TypeOf(arg).Underlying().(*types.Signature); ok {
 				if callback := w.resolve(arg); callback.source != nil {
 					w.enter(callback, v)

@@ -12,6 +12,7 @@ import (
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/sharding"
 	"github.com/holdfast-go/holdfast/workflow"
+	"github.com/holdfast-go/holdfast/workflow/workflowtest"
 )
 
 var errSick = sharding.Reject("sick")
@@ -119,6 +120,26 @@ func TestTerminateLeavesChildRunning(t *testing.T) {
 		time.Sleep(time.Minute)
 		if got, err := naps.Wait(c.Context(), c, "child"); got != 1 || err != nil {
 			c.Errorf("got %d, %v from the child, want 1", got, err)
+		}
+	})
+}
+
+// After a crash, a parent must not mistake its own cancellation of a child for that child's result.
+func TestCrashAfterCancelingChild(t *testing.T) {
+	child := workflow.New("child", func(ctx context.Context, w *workflow.Run, _ int) (int, error) { return 0, w.Sleep(ctx, time.Hour) })
+	parent := workflow.New("parent", func(ctx context.Context, w *workflow.Run, _ int) (bool, error) {
+		racing, cancel := context.WithCancel(ctx)
+		defer cancel()
+		work := workflow.Go(racing, w, "work", func(ctx context.Context, w *workflow.Run) (int, error) { return child.Run(ctx, w, "1", 0) })
+		timer := workflow.Go(ctx, w, "timer", func(ctx context.Context, w *workflow.Run) (int, error) { return 0, w.Sleep(ctx, time.Minute) })
+		first, _, _ := workflow.First(w, work, timer)
+		cancel()
+		_, err := work.Get(ctx)
+		return first == 1 && errors.Is(err, context.Canceled), nil
+	})
+	workflowtest.New(t, parent, child).CrashEverywhere(func(k *workflowtest.Kit) {
+		if ok, err := parent.Run(within(k, 2*time.Hour), k, "1", 0); !ok || err != nil {
+			k.Errorf("got %v, %v, want the timer to finish first, and the child's context to be canceled", ok, err)
 		}
 	})
 }

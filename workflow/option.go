@@ -10,8 +10,6 @@ type Option struct {
 	attempts   int
 	timeout    time.Duration
 	firstDelay time.Duration
-	// unlimited is set by mergeOptions if the program has set no timeout, Attempts or Deadline for the Step.
-	unlimited bool
 	// giveUp is the argument of GiveUpAfter, or -1 if that is invalid.
 	giveUp int
 	// limit may be nil. key selects its slots.
@@ -44,10 +42,10 @@ func GiveUpAfter(n int) Option {
 
 // mergeOptions combines the options of a Step with the settings of its type.
 func (b *hostedType) mergeOptions(options []Option) Option {
-	o := Option{timeout: b.settings.StepTimeout, unlimited: b.unlimited}
+	o := Option{timeout: b.settings.StepTimeout}
 	for _, given := range options {
 		o.attempts, o.timeout, o.giveUp = cmp.Or(given.attempts, o.attempts), cmp.Or(given.timeout, o.timeout), cmp.Or(given.giveUp, o.giveUp)
-		o.firstDelay, o.unlimited = cmp.Or(given.firstDelay, o.firstDelay), o.unlimited && given.timeout == 0
+		o.firstDelay = cmp.Or(given.firstDelay, o.firstDelay)
 		if given.limit != nil {
 			o.limit, o.key = given.limit, given.key
 		}
@@ -55,6 +53,5 @@ func (b *hostedType) mergeOptions(options []Option) Option {
 	if o.giveUp == 0 {
 		o.attempts = cmp.Or(o.attempts, b.settings.Attempts)
 	}
-	o.unlimited = o.unlimited && o.attempts <= 0
 	return o
 }

@@ -28,13 +28,14 @@ const (
 // until implements Method.Until. call is the name that a call of the query would have.
 func (w *Run) until(ctx context.Context, call, entityType, id string, m *sharding.MethodDef, c watch.Condition) (any, error) {
 	x := w.x
-	r, ok, resumed := w.enterAwait("until "+call, "")
+	r, ok, resumed := w.lookUpAwait("until "+call, "")
 	defer w.leaveStep(&r)
 	defer x.removeContender(r.Place)
+	c.Query = x.prepareCall(&r, ok, m, c.Query)
+	w.pauseForStep(ok)
+
 	ctx, cancel := w.stepContext(ctx, &r, ok)
 	defer cancel()
-
-	x.checkCall(&r, ok, m, c.Query)
 	switch {
 	case ok || (resumed == nil && x.recordIfCancelled(ctx, &r)):
 	case x.replay != nil: // the history ends here

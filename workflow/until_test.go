@@ -5,10 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -18,7 +16,6 @@ import (
 	"github.com/holdfast-go/holdfast/holdfasttest"
 	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence"
-	"github.com/holdfast-go/holdfast/problems"
 	"github.com/holdfast-go/holdfast/sharding"
 	"github.com/holdfast-go/holdfast/workflow"
 	"github.com/holdfast-go/holdfast/workflow/workflowtest"
@@ -123,91 +120,36 @@ func TestUntilIsNotified(t *testing.T) {
 	}
 }
 
-// waitingStep returns a type whose only Step works for the given time, and then waits for the match.
-func waitingStep(m match, before time.Duration, options ...workflow.Option) *workflow.Type[int, int] {
-	return oneStep(func(ctx context.Context) (int, error) {
-		pause(ctx, before)
-		return m.awaitWin(ctx, sharding.RouterOf(ctx))
-	}, options...)
-}
-
-// Crashes block a waiting Step only if it has done something else, before or after the wait.
-func TestCrashesOfWaitingStep(t *testing.T) {
+// The limits of a Step apply while it waits for an entity, because it may have had an effect before, however quickly.
+func TestLimitsOfWaitingStep(t *testing.T) {
 	m := newMatch()
-	for name, tt := range map[string]struct {
-		f    *workflow.Type[int, int]
-		want workflow.Stage
-	}{
-		"only waits":   {waitingStep(m, 0), workflow.Done},
-		"works before": {waitingStep(m, time.Second), workflow.Blocked},
-		"works afterwards": {oneStep(func(ctx context.Context) (int, error) {
-			brief, cancel := context.WithTimeout(ctx, 5*time.Second)
-			defer cancel()
-			n, _ := m.awaitWin(brief, sharding.RouterOf(ctx))
-			return n, work(ctx, 4*time.Minute)
-		}), workflow.Blocked},
-		"works concurrently": {oneStep(func(ctx context.Context) (int, error) {
-			go m.awaitWin(ctx, sharding.RouterOf(ctx)) //nolint:errcheck // only its wait matters
-			return 0, work(ctx, 4*time.Minute)
-		}), workflow.Blocked},
-	} {
-		t.Run(name, func(t *testing.T) {
-			inBothModes(t, func(t *testing.T, newKit func(...sharding.Entity) *workflowtest.Kit) {
-				kit := newKit(m.Type, tt.f)
-				mustStart(t.Context(), t, tt.f, kit, "1", 0)
-				for range 6 {
-					kit.Advance(90 * time.Second)
-					kit.Crash()
-				}
-				must[int](t)(m.set.Ask(t.Context(), kit, "1", 3))
+	for name, disturb := range map[string]func(*workflowtest.Kit){
+		"has failed": func(kit *workflowtest.Kit) { kit.Advance(workflow.DefaultDeadline + time.Hour) },
+		"have crashed": func(kit *workflowtest.Kit) {
+			for range 4 {
 				kit.Advance(90 * time.Second)
-				if s := must[workflow.Status](t)(tt.f.Status(t.Context(), kit, "1")); s.Stage != tt.want {
-					t.Errorf("got %s (%s), want %s", s.Stage, s.Why, tt.want)
-				}
-			})
-		})
-	}
-}
-
-// The timeout of a waiting Step is a failure only if the program has set a limit.
-func TestTimeoutOfWaitingStep(t *testing.T) {
-	m := newMatch()
-	for name, tt := range map[string]struct {
-		option   workflow.Option
-		settings workflow.Settings
-		want     workflow.Stage
-		attempts int32
-		// slow lists the attempts that take a second before they wait.
-		slow []int32
-	}{
-		"no limit":              {want: workflow.Running, attempts: 5},
-		"paused once":           {slow: []int32{4}, want: workflow.Running, attempts: 5},
-		"works":                 {slow: []int32{3, 4}, want: workflow.Retrying, attempts: 5},
-		"waits after a failure": {slow: []int32{1, 2}, want: workflow.Running, attempts: 5},
-		"no deadline":           {settings: workflow.Settings{Deadline: -1}, want: workflow.Running, attempts: 5},
-		"Timeout":               {option: workflow.Timeout(workflow.DefaultStepTimeout), want: workflow.Retrying, attempts: 5},
-		"Attempts":              {option: workflow.Attempts(3), want: workflow.Blocked, attempts: 3},
-		"Settings.Attempts":     {settings: workflow.Settings{Attempts: 3}, want: workflow.Blocked, attempts: 3},
-		"Settings.Deadline":     {settings: workflow.Settings{Deadline: 8 * time.Minute}, want: workflow.Blocked, attempts: 2},
-	} {
-		var attempts atomic.Int32
-		f := oneStep(func(ctx context.Context) (int, error) {
-			if slices.Contains(tt.slow, attempts.Add(1)) {
-				pause(ctx, time.Second)
+				kit.Crash()
 			}
-			return m.awaitWin(ctx, sharding.RouterOf(ctx))
-		}, tt.option)
-		f.Attempts, f.Deadline = tt.settings.Attempts, tt.settings.Deadline
+			kit.Advance(90 * time.Second)
+		},
+	} {
+		f := oneStep(func(ctx context.Context) (int, error) { return m.awaitWin(ctx, sharding.RouterOf(ctx)) })
 		kit := workflowtest.New(t, m.Type, f)
 		mustStart(t.Context(), t, f, kit, "1", 0)
-		kit.Advance(21 * time.Minute)
-		if s := must[workflow.Status](t)(f.Status(t.Context(), kit, "1")); s.Stage != tt.want || attempts.Load() != tt.attempts {
-			t.Errorf("%s: got %s (%s) after %d attempts, want %s after %d", name, s.Stage, s.Why, attempts.Load(), tt.want, tt.attempts)
+		disturb(kit)
+		if s := must[workflow.Status](t)(f.Status(t.Context(), kit, "1")); s.Stage != workflow.Blocked || !strings.Contains(s.Why, name) {
+			t.Errorf("got %s (%s), want a block with %q", s.Stage, s.Why, name)
+		}
+
+		must[int](t)(m.set.Ask(t.Context(), kit, "1", 3))
+		must[any](t)(nil, f.Retry(t.Context(), kit, "1"))
+		if got, err := f.Wait(t.Context(), kit, "1"); got != 3 || err != nil {
+			t.Errorf("after Retry: got %d, %v, want 3", got, err)
 		}
 	}
 }
 
-// An update does not repeat a Step that appears only to wait.
+// An update does not repeat a Step that waits.
 func TestUpdateWithWaitingStep(t *testing.T) {
 	slowtest.Skip(t)
 	m := newMatch()
@@ -228,39 +170,6 @@ func TestUpdateWithWaitingStep(t *testing.T) {
 		c.Replace(1)
 		if got, err := f.Wait(c.Context(), c, "1"); got != 1 || err != nil {
 			c.Errorf("got attempt %d, %v, want the first", got, err)
-		}
-	})
-}
-
-// Steps without limits do not fail while they wait, even if they time out during a short outage or after a handover.
-func TestWaitingStepIsNoProblem(t *testing.T) {
-	slowtest.Skip(t)
-	m := newMatch()
-	var down atomic.Bool
-	m.score = persistence.Query(m.Type, "unreliable", func(n int, _ struct{}) (int, error) {
-		if down.Load() {
-			time.Sleep(sharding.DefaultTimeout + time.Second)
-		}
-		return n, nil
-	})
-	f := waitingStep(m, 0)
-	f.Shards, m.Shards = 4, 1
-	f.Events.Failed = func(id, _ string, err error) { t.Errorf("workflow %s has failed: %v", id, err) }
-	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 2, Entities: []sharding.Entity{m.Type, f}}, func(c *holdfasttest.Cluster) {
-		for i := range 8 {
-			if err := f.Start(c.Context(), c, fmt.Sprint(i), 0); err != nil {
-				c.Fatal(err)
-			}
-		}
-		time.Sleep(workflow.DefaultStepTimeout - 40*time.Second)
-		down.Store(true)
-		time.AfterFunc(41*time.Second, func() { down.Store(false) })
-		c.Replace(1)
-		time.Sleep(time.Minute)
-		for _, p := range c.Node(0).Problems(c.Context()).Problems {
-			if p.Kind == problems.StepFailing {
-				c.Errorf("got the problem %+v", p)
-			}
 		}
 	})
 }

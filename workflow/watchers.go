@@ -54,6 +54,8 @@ func (r *runner) handleWatch(ctx context.Context, c *sharding.Call) (any, error)
 		return nil, ErrNotFound
 	case h.End != nil:
 		return watched{Outcome: &h.End.Outcome}, nil
+	case r.checkStall() != nil:
+		return watched{}, nil
 	case slices.Contains(h.Watchers, a):
 		return watched{Wakes: true}, nil
 	case size >= maxWatchers || wakeMethodOf(a, r.activation.Router) == nil:

@@ -97,9 +97,13 @@ func (x *execution) enqueue(r history.Record) {
 }
 
 // addPending is enqueue for callers that hold the lock.
-func (w *writer) addPending(r history.Record) {
-	w.pending = append(w.pending, r)
-	w.queued++
+func (x *execution) addPending(r history.Record) {
+	if o := x.order; o != nil && !isClosed(o.replayed) { // the code may not match the history
+		o.withheld = append(o.withheld, r)
+		return
+	}
+	x.pending = append(x.pending, r)
+	x.queued++
 }
 
 // nextBatch returns the number of pending records that go into the next write, and their approximate size.

@@ -18,6 +18,11 @@
 // from multiple goroutines. Otherwise the kit creates its own bubble. Its clock then advances only
 // during calls to the kit, and those calls run one at a time.
 //
+// # Branches
+//
+// The test fails if a branch waits for another one with a channel or a lock instead of Run.Await. The
+// goroutine of that branch may never exit, so in a bubble of your own, a panic follows the failure.
+//
 // # External services
 //
 // The kit does not simulate external services, so api.Post sends real requests through

@@ -11,6 +11,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/internal/encoding/roundtrip"
 	"github.com/holdfast-go/holdfast/internal/testkit/shardtest"
+	"github.com/holdfast-go/holdfast/internal/testkit/stacks"
 	"github.com/holdfast-go/holdfast/internal/wiring/services"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal"
@@ -37,7 +38,8 @@ type Kit struct {
 	store    journal.Journal
 	world    *shardtest.World
 	// calls are made by the goroutine of the kit's own bubble, if it has one.
-	calls chan func()
+	calls  chan func()
+	stalls stallWatch
 
 	mu sync.Mutex
 	// mismatch describes the first workflow whose function did not match its history.
@@ -58,6 +60,7 @@ func New(tb testing.TB, types ...sharding.Entity) *Kit {
 	tb.Helper()
 	k := &Kit{TB: tb, entities: types, store: memory.New(), ended: map[string][]byte{}}
 	if inBubble() {
+		tb.Cleanup(func() { k.stalls.closed.Store(true) })
 		k.start(tb)
 		return k
 	}
@@ -72,6 +75,7 @@ func New(tb testing.TB, types ...sharding.Entity) *Kit {
 	ready, ended := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(ended)
+		defer k.recoverDeadlock()
 		synctest.Test(t, func(t *testing.T) {
 			k.start(t)
 			close(ready)
@@ -89,9 +93,28 @@ func New(tb testing.TB, types ...sharding.Entity) *Kit {
 
 	tb.Cleanup(func() {
 		close(k.calls)
-		<-ended
+		k.awaitBubble(ended)
 	})
 	return k
+}
+
+// recoverDeadlock suppresses the panic of synctest if a blocked workflow has already failed the test. The goroutines of
+// that workflow may wait forever.
+func (k *Kit) recoverDeadlock() {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.mismatch != "" {
+		_ = recover()
+	}
+}
+
+// awaitBubble blocks until the kit's own bubble has closed done. If that has stalled, it fails the test and abandons the
+// bubble.
+func (k *Kit) awaitBubble(done <-chan struct{}) {
+	if stall := k.stalls.await(done); stall != "" {
+		k.stalls.closed.Store(true)
+		k.Fatal(stall)
+	}
 }
 
 // inBubble reports whether the caller's time is virtual.
@@ -105,6 +128,7 @@ func (k *Kit) start(tb testing.TB) {
 	tb.Helper()
 	// This cleanup runs last, so that the calls of crashed processes can expire.
 	tb.Cleanup(func() { <-time.After(leftWithin) })
+	k.stalls.bubble = stacks.Bubble()
 	k.world = shardtest.Empty(tb)
 	tb.Cleanup(k.restarts.Wait) // runs before the world stops its nodes
 	k.restart()
@@ -191,9 +215,12 @@ func (k *Kit) runInBubble(f func()) {
 		f()
 		return
 	}
+	if k.stalls.closed.Load() {
+		k.FailNow()
+	}
 	done := make(chan struct{})
 	k.calls <- func() { defer close(done); f() }
-	<-done
+	k.awaitBubble(done)
 }
 
 // Now returns the kit's virtual time.

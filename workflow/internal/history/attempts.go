@@ -20,7 +20,8 @@ type Tries struct {
 	Node  string `json:"node,omitempty"`
 	// Checkpoint is the latest checkpoint of any attempt.
 	Checkpoint *Value `json:"checkpoint,omitempty"`
-	// Queued is set if the record was written while the step waits for a Limit, is suspended or is idle.
+	// Queued is set if the record was written while the step waits for a Limit or is suspended.
+	// Old stored data: release 15 also set it while the step waited for an entity.
 	Queued bool `json:"queued,omitempty"`
 	// Delay is the rest of a delay from FirstDelay or RetryAfter when the workflow moved.
 	Delay time.Duration `json:"delay,omitempty"`

@@ -1,4 +1,5 @@
-package holdfasttest
+// Package stacks lets the test kits see why the virtual time of a synctest bubble has stopped.
+package stacks
 
 import (
 	"runtime"
@@ -18,39 +19,37 @@ const (
 	maxStacks = 64 << 20
 )
 
-// dumper shares dumps of all stacks among concurrent runs. A dump stops the whole process, which makes other runs
+// Dumper shares dumps of all stacks among concurrent runs. A dump stops the whole process, which makes other runs
 // look stalled, so dumps may take only a tenth of the time. Its methods need real time, and must be called outside
 // of any bubble.
-type dumper struct {
+type Dumper struct {
 	// write fills a buffer with all stacks, and returns their length.
 	write func([]byte) int
-	// working is the number of runs that are not waiting for a dump.
-	working atomic.Int64
+	// Working is the number of runs that are not waiting for a dump.
+	Working atomic.Int64
 
 	mu      sync.Mutex
-	latest  dump
+	latest  Dump
 	size    int       // of the latest dump, in bytes
 	allowed time.Time // the earliest time for the next dump
 }
 
+// Process is the Dumper that all tests must share.
+//
 //nolint:gochecknoglobals // a dump affects the whole process
-var processDumper = &dumper{write: func(b []byte) int { return runtime.Stack(b, true) }}
+var Process = &Dumper{write: func(b []byte) int { return runtime.Stack(b, true) }}
 
-// dump holds the goroutines of each bubble.
-type dump struct {
+// Dump holds the goroutines of each bubble.
+type Dump struct {
 	started time.Time
-	bubbles map[string][]goroutine
+	// Bubbles has the goroutines by the number of their bubble.
+	Bubbles map[string][]Goroutine
+	// idle is set if no goroutine of the process could run, except the one that has taken the dump.
+	idle bool
 }
 
-// goroutine is an entry of a dump.
-type goroutine struct {
-	// state is a scheduler state such as "running", "select (durable)" or "IO wait".
-	state string
-	stack string
-}
-
-// tryDump returns a dump that was started after t. It returns false if there is none, and it is too early for another.
-func (d *dumper) tryDump(t time.Time) (dump, bool) {
+// TryDump returns a dump that was started after t. It returns false if there is none, and it is too early for another.
+func (d *Dumper) TryDump(t time.Time) (Dump, bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 
@@ -58,8 +57,8 @@ func (d *dumper) tryDump(t time.Time) (dump, bool) {
 		return d.latest, true
 	}
 	started := time.Now()
-	if started.Before(d.allowed) && d.working.Load() > 0 {
-		return dump{}, false
+	if started.Before(d.allowed) && d.Working.Load() > 0 {
+		return Dump{}, false
 	}
 
 	// The runtime walks all stacks even if the buffer is too small, so the buffer grows in large steps.
@@ -67,7 +66,8 @@ func (d *dumper) tryDump(t time.Time) (dump, bool) {
 		b := make([]byte, min(room, maxStacks))
 		d.size = d.write(b)
 		if d.size < len(b) || len(b) == maxStacks {
-			d.latest = dump{started, parseStacks(string(b[:d.size]))}
+			d.latest = parse(string(b[:d.size]))
+			d.latest.started = started
 			break
 		}
 	}
@@ -76,39 +76,42 @@ func (d *dumper) tryDump(t time.Time) (dump, bool) {
 	return d.latest, true
 }
 
-// awaitDump blocks a run until there is a new dump. It does not wait if no other run could use that time.
-func (d *dumper) awaitDump() dump {
-	d.working.Add(-1)
-	defer d.working.Add(1)
+// AwaitDump blocks a run until there is a new dump. It does not wait if no other run could use that time.
+func (d *Dumper) AwaitDump() Dump {
+	d.Working.Add(-1)
+	defer d.Working.Add(1)
 
 	for asked := time.Now(); ; time.Sleep(pollDumpEvery) {
-		if all, ok := d.tryDump(asked); ok {
+		if all, ok := d.TryDump(asked); ok {
 			return all
 		}
 	}
 }
 
-// parseStacks groups the goroutines in the output of runtime.Stack by their bubble.
-func parseStacks(text string) map[string][]goroutine {
-	bubbles := map[string][]goroutine{}
-	for stack := range strings.SplitSeq(text, "\n\n") {
+// parse reads the output of runtime.Stack.
+func parse(text string) Dump {
+	d := Dump{Bubbles: map[string][]Goroutine{}, idle: true}
+	for i, stack := range strings.Split(text, "\n\n") {
 		head, rest, _ := strings.Cut(stack, "\n")
+		_, state, _ := strings.Cut(head, "[")
+		state = state[:max(strings.IndexAny(state, ",]"), 0)]
+		if i > 0 && (state == "running" || state == "runnable") { // the first one has taken the dump
+			d.idle = false
+		}
+
 		bubble := bubbleOf(head)
 		if bubble == "" || strings.HasPrefix(rest, "testing/synctest.") || strings.HasPrefix(rest, "internal/synctest.") {
 			continue // the latter two are the bubble itself
 		}
-
-		_, state, _ := strings.Cut(head, "[")
-		state, _, _ = strings.Cut(state, ",")
-		bubbles[bubble] = append(bubbles[bubble], goroutine{state, rest})
+		d.Bubbles[bubble] = append(d.Bubbles[bubble], Goroutine{state, rest})
 	}
-	return bubbles
+	return d
 }
 
-// ownStack returns the stack of the goroutine that calls it.
-func ownStack() string {
+// Bubble returns the number of the caller's bubble, or "" if it is in none.
+func Bubble() string {
 	b := make([]byte, 4<<10)
-	return string(b[:runtime.Stack(b, false)])
+	return bubbleOf(string(b[:runtime.Stack(b, false)]))
 }
 
 // bubbleOf returns the number of the bubble in a stack trace, or "" if the goroutine is in none.

@@ -18,7 +18,7 @@ import (
 )
 
 // ErrNoRegion says that no region is configured.
-var ErrNoRegion = errors.New("no AWS region: set AWS_REGION, as ECS does for each task")
+var ErrNoRegion = errors.New("no AWS region: set AWS_REGION")
 
 // Load returns the SDK's default configuration, for region if it is not "".
 // Its requests are not repeated: callers ask again by their own rhythm.
@@ -35,6 +35,9 @@ func Load(ctx context.Context, region string) (aws.Config, error) {
 	cfg, err := config.LoadDefaultConfig(ctx, options...)
 	if err != nil {
 		return aws.Config{}, fmt.Errorf("configuration of the AWS SDK: %w", err)
+	}
+	if cfg.Region == "" {
+		cfg.Region = TaskRegion(ctx)
 	}
 	if cfg.Region == "" {
 		return aws.Config{}, ErrNoRegion

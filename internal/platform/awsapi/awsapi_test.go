@@ -4,6 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 
@@ -44,7 +47,7 @@ func TestErrorsNameTheRemedy(t *testing.T) {
 }
 
 func TestRegionIsRequired(t *testing.T) {
-	for _, name := range []string{"AWS_REGION", "AWS_DEFAULT_REGION", "AWS_PROFILE"} {
+	for _, name := range []string{"AWS_REGION", "AWS_DEFAULT_REGION", "AWS_PROFILE", "ECS_CONTAINER_METADATA_URI_V4"} {
 		t.Setenv(name, "")
 	}
 	t.Setenv("AWS_CONFIG_FILE", t.TempDir()+"/none")
@@ -55,5 +58,14 @@ func TestRegionIsRequired(t *testing.T) {
 	cfg, err := Load(t.Context(), "eu-west-1")
 	if err != nil || cfg.Region != "eu-west-1" {
 		t.Errorf("got %q, %v", cfg.Region, err)
+	}
+
+	agent := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = io.WriteString(w, `{"TaskARN":"arn:aws:ecs:eu-north-1:111122223333:task/bank/158d1c80"}`)
+	}))
+	defer agent.Close()
+	t.Setenv("ECS_CONTAINER_METADATA_URI_V4", agent.URL)
+	if cfg, err := Load(t.Context(), ""); err != nil || cfg.Region != "eu-north-1" {
+		t.Errorf("in a task: got %q, %v; want the region of its ARN", cfg.Region, err)
 	}
 }

@@ -144,6 +144,9 @@ func newClient(ctx context.Context, cfg Config) (*sdk.Client, error) {
 		base.Region = cfg.Region
 	}
 	if base.Region == "" {
+		base.Region = awsapi.TaskRegion(ctx)
+	}
+	if base.Region == "" {
 		return nil, errors.New("journal/dynamodb: no region: set Config.Region, region= in the store's URL, or AWS_REGION")
 	}
 

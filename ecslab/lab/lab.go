@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/ecslab/task"
+	"github.com/holdfast-go/holdfast/ecslab/template"
 	"github.com/holdfast-go/holdfast/ecslab/vpc"
 	"github.com/holdfast-go/holdfast/internal/lab/api"
 	"github.com/holdfast-go/holdfast/internal/lab/balancer"
@@ -43,11 +44,10 @@ const (
 // Lab simulates an ECS service and its load balancer. Create it with [New].
 type Lab struct {
 	*task.Faults
+	*account
 
 	cfg   Config
-	net   *vpc.VPC
-	disk  *vpc.Disk // of the default store
-	nodes []*node   // one a zone
+	nodes []*node // one a zone
 	api   *api.Server
 	dns   *resolver.Server
 	log   *slog.Logger
@@ -56,6 +56,7 @@ type Lab struct {
 	tasks sync.WaitGroup
 
 	mu         sync.Mutex
+	role       template.Role
 	group      *balancer.Group
 	ctl        *service.Controller
 	instances  []*instance // by their order
@@ -76,15 +77,6 @@ func New(ctx context.Context, cfg Config) (*Lab, error) {
 		return nil, err
 	}
 
-	group, err := balancer.New(cfg.balancerSettings())
-	if err != nil {
-		return nil, err
-	}
-	ctl, err := service.New(cfg.schedulerConfig())
-	if err != nil {
-		return nil, err
-	}
-
 	if err := os.MkdirAll(cfg.Logs, 0o755); err != nil {
 		return nil, err
 	}
@@ -97,28 +89,41 @@ func New(ctx context.Context, cfg Config) (*Lab, error) {
 		return nil, err
 	}
 
-	l := &Lab{
-		cfg: cfg, net: network, disk: disk, group: group, ctl: ctl, log: cfg.Logger, time: newTimeline(cfg.Timeline), wake: wait.NewSignal(),
-		images: map[string]task.Image{cfg.Image.Name: cfg.Image}, parameters: maps.Clone(cfg.Stack.Parameters),
+	if cfg.PostgreSQL {
+		if cfg.Env["HOLDFAST_STORE"], err = startPostgreSQL(ctx, network, cfg.Logs); err != nil {
+			return nil, err
+		}
 	}
-	l.Faults = task.NewFaults(network, l.logFault)
+	return newService(ctx, cfg, &account{net: network, disk: disk})
+}
+
+// newService prepares a service and its load balancer, and adds it to an account.
+func newService(ctx context.Context, cfg Config, a *account) (*Lab, error) {
+	group, err := balancer.New(cfg.balancerSettings())
+	if err != nil {
+		return nil, err
+	}
+	ctl, err := service.New(cfg.schedulerConfig())
+	if err != nil {
+		return nil, err
+	}
+
+	l := &Lab{
+		account: a, cfg: cfg, group: group, ctl: ctl, log: cfg.Logger, time: newTimeline(cfg.Timeline), wake: wait.NewSignal(),
+		images: map[string]task.Image{cfg.Image.Name: cfg.Image}, parameters: maps.Clone(cfg.Stack.Parameters), role: cfg.Stack.Role,
+	}
+	l.Faults = task.NewFaults(a.net, l.logFault)
 	l.api = api.New(backend{l})
 	l.api.Authorize(l.allows)
 	l.api.Switch(func(s *api.Switches) { s.Stale = cfg.Stale })
 	l.dns = resolver.New(l.resolve)
 
 	for z := vpc.Zone(1); z <= vpc.Zones; z++ {
-		n, err := newNode(ctx, network, z, cfg)
+		n, err := newNode(ctx, a.net, z, cfg)
 		if err != nil {
 			return nil, err
 		}
 		l.nodes = append(l.nodes, n)
-	}
-
-	if cfg.PostgreSQL {
-		if cfg.Env["HOLDFAST_STORE"], err = startPostgreSQL(ctx, network, cfg.Logs); err != nil {
-			return nil, err
-		}
 	}
 
 	env, err := cfg.Stack.Environment(cfg.Env)
@@ -129,6 +134,7 @@ func New(ctx context.Context, cfg Config) (*Lab, error) {
 		return nil, err
 	}
 	l.logEvent(event{Event: "lab", Detail: cfg.Waits()})
+	a.add(l)
 	return l, nil
 }
 
@@ -152,7 +158,7 @@ func (l *Lab) Run(ctx context.Context) error {
 	errs := make(chan error, 2)
 	var wg sync.WaitGroup
 	mux := http.NewServeMux()
-	mux.Handle("/", l.api)
+	mux.HandleFunc("/", l.serveAPI)
 	mux.HandleFunc("GET /sessions/{task}/{token}", l.serveSession)
 	server := &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second}
 	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", netip.AddrPortFrom(vpc.API(), 80).String())
@@ -170,16 +176,25 @@ func (l *Lab) Run(ctx context.Context) error {
 			errs <- err
 		}
 	})
+
+	err = l.runTasks(ctx, errs)
+	cancel()
+	_ = server.Close()
+	wg.Wait()
+	return err
+}
+
+// runTasks runs the scheduler until ctx is done or errs has a value, and then kills the tasks.
+func (l *Lab) runTasks(ctx context.Context, errs <-chan error) error {
+	ctx, cancel := context.WithCancel(ctx)
 	l.mu.Lock()
 	l.ctl.Deploy(1, time.Now(), "created")
 	l.mu.Unlock()
 
-	err = l.loop(ctx, errs)
+	err := l.loop(ctx, errs)
 	cancel()
-	err = errors.Join(err, l.Faults.Heal(context.WithoutCancel(ctx))) // what is frozen does not die
+	err = errors.Join(err, l.Faults.Heal(context.WithoutCancel(ctx))) // a frozen task does not die
 	l.tasks.Wait()
-	_ = server.Close()
-	wg.Wait()
 	return err
 }
 
@@ -389,15 +404,6 @@ func (l *Lab) balancerAddrs() []netip.Addr {
 		}
 	}
 	return addrs
-}
-
-// allows reports whether a caller of the API may do something: tasks what their role allows,
-// people everything.
-func (l *Lab) allows(caller netip.Addr, action string) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	isTask := slices.ContainsFunc(l.instances, func(t *instance) bool { return t.place != nil && t.place.Addr == caller })
-	return !isTask || l.cfg.Stack.Allows(action)
 }
 
 func (c Config) apiName() string      { return "api.lab" }

@@ -78,9 +78,10 @@ func (l *Lab) describe(t *instance) agent.Task {
 		started = t.task.Since
 	}
 	gateway := vpc.Zone(t.task.Zone).Prefix().Addr().Next()
+	family, revision := s.Task.Version(t.task.Revision)
 	return agent.Task{
-		Region: s.Input.Region, Account: s.Input.Account, Cluster: s.Cluster, Service: s.Service.ServiceName, Family: s.Task.Family,
-		ID: t.task.ID, Zone: vpc.Zone(t.task.Zone).Name(), Container: s.Container().Name, Image: t.revision.Image, Revision: t.task.Revision,
+		Region: s.Input.Region, Account: s.Input.Account, Cluster: s.Cluster, Service: s.Service.ServiceName, Family: family,
+		ID: t.task.ID, Zone: vpc.Zone(t.task.Zone).Name(), Container: s.Container().Name, Image: t.revision.Image, Revision: revision,
 		Addr: t.place.Addr, Gateway: gateway, Resolver: vpc.Resolver(), CPU: s.Task.CPU, Memory: s.Task.Memory,
 		KnownStatus: string(t.task.Status), DesiredStatus: desired, Health: string(t.task.Container), Created: t.created, Started: started, Spot: l.cfg.usesSpot(),
 		FaultInjection: bool(s.Task.EnableFaultInjection),

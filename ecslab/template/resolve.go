@@ -152,10 +152,37 @@ func (r *resolver) call(name string, n *yaml.Node, depth int) (any, error) {
 		return r.value(a[2], depth)
 	case "Join":
 		return r.join(n, depth)
+	case "Split", "Select":
+		return r.splitOrSelect(name, n, depth)
 	case "Equals", "Not", "And", "Or", "Condition":
 		return r.evalBool(name, n, depth)
 	}
 	return nil, errorAt(n, "the function %s is not known to the lab", name)
+}
+
+// splitOrSelect evaluates Fn::Split or Fn::Select.
+func (r *resolver) splitOrSelect(name string, n *yaml.Node, depth int) (any, error) {
+	a, err := r.list(n, depth)
+	if err != nil {
+		return nil, err
+	}
+	if len(a) != 2 {
+		return nil, errorAt(n, "%s takes a list of 2", name)
+	}
+
+	if name == "Split" {
+		var parts []any
+		for part := range strings.SplitSeq(fmt.Sprint(a[1]), fmt.Sprint(a[0])) {
+			parts = append(parts, part)
+		}
+		return parts, nil
+	}
+	index, isNumber := a[0].(int)
+	list, _ := a[1].([]any)
+	if !isNumber || index < 0 || index >= len(list) {
+		return nil, errorAt(n, "Select has no element %v", a[0])
+	}
+	return list[index], nil
 }
 
 // evalBool evaluates a function that is true or false.

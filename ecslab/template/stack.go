@@ -87,6 +87,18 @@ type TaskDefinition struct {
 	EnableFaultInjection truth
 	TaskRoleArn          string
 	ContainerDefinitions []Container
+
+	// generated is set if the template has no Family.
+	generated bool
+}
+
+// Version returns the family and the revision of the nth task definition of a stack, starting at 1. If the template sets no
+// Family, CloudFormation generates another one for each update, so the revision is always 1.
+func (t TaskDefinition) Version(n int) (family string, revision int) {
+	if t.generated && n > 1 {
+		return t.Family + strconv.Itoa(n), 1
+	}
+	return t.Family, n
 }
 
 // Container of a task definition.
@@ -222,7 +234,6 @@ func (s *Stack) validate() error {
 		{"HealthyThresholdCount", s.Group.HealthyThresholdCount},
 		{"UnhealthyThresholdCount", s.Group.UnhealthyThresholdCount},
 		{"the listener's Port", number(s.Port)},
-		{"DesiredCount", s.Service.DesiredCount},
 	} {
 		if n.v <= 0 {
 			bad("%s is %d: it must be set, and positive", n.name, n.v)

@@ -176,8 +176,11 @@ func (s *Stack) addResource(name, kind string, properties any) error {
 	case "AWS::ECS::Cluster":
 		s.Cluster = s.Input.identity(name, kind)
 	case "AWS::ECS::TaskDefinition":
-		s.Task.Family = s.Input.Stack + "-" + name + "-x7Kq2LmP9aZc" // CloudFormation's default has a random suffix
-		return decode(properties, &s.Task)
+		err := decode(properties, &s.Task)
+		if s.Task.Family == "" {
+			s.Task.Family, s.Task.generated = s.Input.Stack+"-"+name+"-x7Kq2LmP9aZc", true // CloudFormation adds a random suffix
+		}
+		return err
 	case "AWS::ECS::Service":
 		return decode(properties, &s.Service)
 	case "AWS::ElasticLoadBalancingV2::TargetGroup":

@@ -34,7 +34,7 @@ func stacks(t *testing.T) []string {
 
 // A dry run prints the cost and creates no resources.
 func TestDryRunOnlyReportsCost(t *testing.T) {
-	for program, cost := range map[string]string{"bank": "about $113 a month", "chat": "about $46 a month"} {
+	for program, cost := range map[string]string{"bank": "about $186 a month", "chat": "about $46 a month"} {
 		out, err := on(t, "deploy/ecs/up", program, "--dry-run")
 		if err != nil || !strings.Contains(out, cost) || strings.Count(out, "\ncreate ") != 5 || !strings.Contains(out, "\nskip    image "+program) {
 			t.Errorf("%s: got %v, want the account's role, 3 stacks and the repository for %q, and no image for an emulator", program, err, cost)

@@ -1,5 +1,5 @@
 # Creates a VPC (10.20.0.0/16) with a public and a private subnet in each of three zones. Load balancers use the public subnets,
-# and tasks use the private ones. Tasks reach DynamoDB and S3 through VPC endpoints, and other AWS APIs through one NAT gateway.
+# and tasks use the private ones. Tasks reach DynamoDB and S3 through VPC endpoints, and other AWS APIs through their zone's NAT gateway.
 #
 #   aws cloudformation deploy --template-file deploy/ecs/network.yaml --stack-name bank-network
 AWSTemplateFormatVersion: "2010-09-09"
@@ -10,7 +10,7 @@ Parameters:
     Type: String
     Default: "true"
     AllowedValues: ["true", "false"]
-    Description: Whether to create a NAT gateway. Without one, tasks must run in the public subnets with AssignPublicIp=ENABLED
+    Description: Whether to create a NAT gateway in each zone. Without them, tasks must run in the public subnets with AssignPublicIp=ENABLED
 
 Conditions:
   WithNat: !Equals [!Ref Nat, "true"]
@@ -90,7 +90,17 @@ Resources:
     Type: AWS::EC2::RouteTable
     Properties:
       VpcId: !Ref Vpc
-      Tags: [{Key: Name, Value: !Sub "${AWS::StackName} private"}]
+      Tags: [{Key: Name, Value: !Sub "${AWS::StackName} private a"}]
+  PrivateRoutesB:
+    Type: AWS::EC2::RouteTable
+    Properties:
+      VpcId: !Ref Vpc
+      Tags: [{Key: Name, Value: !Sub "${AWS::StackName} private b"}]
+  PrivateRoutesC:
+    Type: AWS::EC2::RouteTable
+    Properties:
+      VpcId: !Ref Vpc
+      Tags: [{Key: Name, Value: !Sub "${AWS::StackName} private c"}]
   PublicARoutes:
     Type: AWS::EC2::SubnetRouteTableAssociation
     Properties:
@@ -115,14 +125,14 @@ Resources:
     Type: AWS::EC2::SubnetRouteTableAssociation
     Properties:
       SubnetId: !Ref PrivateB
-      RouteTableId: !Ref PrivateRoutes
+      RouteTableId: !Ref PrivateRoutesB
   PrivateCRoutes:
     Type: AWS::EC2::SubnetRouteTableAssociation
     Properties:
       SubnetId: !Ref PrivateC
-      RouteTableId: !Ref PrivateRoutes
+      RouteTableId: !Ref PrivateRoutesC
 
-  # All zones share one NAT gateway to save cost. Nodes need it only to start and to discover each other.
+  # Tasks need a NAT gateway to start and to send logs, so each zone has its own. Replacements can then start if a zone fails.
   NatAddress:
     Type: AWS::EC2::EIP
     Condition: WithNat
@@ -142,6 +152,44 @@ Resources:
       RouteTableId: !Ref PrivateRoutes
       DestinationCidrBlock: 0.0.0.0/0
       NatGatewayId: !Ref NatGateway
+  NatAddressB:
+    Type: AWS::EC2::EIP
+    Condition: WithNat
+    DependsOn: Attachment
+    Properties:
+      Domain: vpc
+  NatGatewayB:
+    Type: AWS::EC2::NatGateway
+    Condition: WithNat
+    Properties:
+      SubnetId: !Ref PublicB
+      AllocationId: !GetAtt NatAddressB.AllocationId
+  ToNatB:
+    Type: AWS::EC2::Route
+    Condition: WithNat
+    Properties:
+      RouteTableId: !Ref PrivateRoutesB
+      DestinationCidrBlock: 0.0.0.0/0
+      NatGatewayId: !Ref NatGatewayB
+  NatAddressC:
+    Type: AWS::EC2::EIP
+    Condition: WithNat
+    DependsOn: Attachment
+    Properties:
+      Domain: vpc
+  NatGatewayC:
+    Type: AWS::EC2::NatGateway
+    Condition: WithNat
+    Properties:
+      SubnetId: !Ref PublicC
+      AllocationId: !GetAtt NatAddressC.AllocationId
+  ToNatC:
+    Type: AWS::EC2::Route
+    Condition: WithNat
+    Properties:
+      RouteTableId: !Ref PrivateRoutesC
+      DestinationCidrBlock: 0.0.0.0/0
+      NatGatewayId: !Ref NatGatewayC
 
   # These gateway endpoints are free. They carry the traffic to the journal, and image layers, which ECR stores in S3.
   Tables:
@@ -149,13 +197,13 @@ Resources:
     Properties:
       VpcId: !Ref Vpc
       ServiceName: !Sub com.amazonaws.${AWS::Region}.dynamodb
-      RouteTableIds: [!Ref PublicRoutes, !Ref PrivateRoutes]
+      RouteTableIds: [!Ref PublicRoutes, !Ref PrivateRoutes, !Ref PrivateRoutesB, !Ref PrivateRoutesC]
   Layers:
     Type: AWS::EC2::VPCEndpoint
     Properties:
       VpcId: !Ref Vpc
       ServiceName: !Sub com.amazonaws.${AWS::Region}.s3
-      RouteTableIds: [!Ref PublicRoutes, !Ref PrivateRoutes]
+      RouteTableIds: [!Ref PublicRoutes, !Ref PrivateRoutes, !Ref PrivateRoutesB, !Ref PrivateRoutesC]
 
 Outputs:
   Vpc:

@@ -89,6 +89,18 @@ func podWithSettings(text, secret string, settings []Setting) string {
 	return strings.Replace(text, "args: [serve]\n          env:\n", "args: [serve"+args.String()+"]\n          env:\n"+env.String(), 1)
 }
 
+// secretPermission is the statement that lets ECS read the secret of a parameter. It omits the JSON key that may follow the ARN.
+const secretPermission = `              - Effect: Allow
+                Action: secretsmanager:GetSecretValue
+                Resource: !Join
+                  - ":"
+                  - - !Sub arn:${AWS::Partition}:secretsmanager
+                    - !Select [3, !Split [":", !Ref %[1]s]]
+                    - !Select [4, !Split [":", !Ref %[1]s]]
+                    - secret
+                    - !Select [6, !Split [":", !Ref %[1]s]]
+`
+
 // taskWithSettings adds a parameter for each setting. ECS cannot put a secret on the command line, so
 // the parameter of a setting without a variable is its value.
 func taskWithSettings(text string, settings []Setting) string {
@@ -110,7 +122,7 @@ func taskWithSettings(text string, settings []Setting) string {
 		fmt.Fprintf(&parameters, "    AllowedPattern: arn:[a-z-]+:secretsmanager:.+\n    ConstraintDescription: the ARN of a secret\n"+
 			"    Description: ARN of a Secrets Manager secret with the value of %s\n", s.Env)
 		fmt.Fprintf(&references, "            - {Name: %q, ValueFrom: !Ref %s}\n", s.Env, p)
-		fmt.Fprintf(&permissions, "              - {Effect: Allow, Action: \"secretsmanager:GetSecretValue\", Resource: !Ref %s}\n", p)
+		fmt.Fprintf(&permissions, secretPermission, p)
 	}
 
 	command := ""

@@ -55,7 +55,7 @@ func TestTaskReadsSettingsFromParameters(t *testing.T) {
 	if !slices.Equal(c.Command, []string{"serve", "--bank-url=http://bank"}) || c.Secrets[0].Name != "BANK_KEY" || c.Secrets[0].ValueFrom != arn {
 		t.Errorf("got the command %q and the secrets %v, want both settings", c.Command, c.Secrets)
 	}
-	if !strings.Contains(text["ecs/service.yaml"], `"secretsmanager:GetSecretValue", Resource: !Ref SettingBankKey}`) {
+	if !strings.Contains(text["ecs/service.yaml"], `!Select [6, !Split [":", !Ref SettingBankKey]]`) {
 		t.Error("the execution role may not read the secret")
 	}
 }

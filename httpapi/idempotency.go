@@ -45,6 +45,9 @@ func IdempotencyKey(r *http.Request) (string, error) {
 		}
 	}
 
+	if r.URL.RawQuery == "" { // Query would allocate
+		return key, nil
+	}
 	for _, v := range r.URL.Query()[IdempotencyQuery] {
 		if err := take("query parameter "+IdempotencyQuery, v); err != nil {
 			return "", err

@@ -104,28 +104,18 @@ func awaitSums(t *testing.T, n *node, want int, ids ...string) {
 
 // redeliveries is a client that sends new requests and webhooks, and repeats all earlier ones.
 type redeliveries struct {
-	t *testing.T
-	// older has the nodes of the latest release.
-	older map[*node]bool
-	sent  []sentOrder
+	t    *testing.T
+	sent []sentOrder
 }
 
-type sentOrder struct {
-	key, response string
-	// address is the value of X-Forwarded-For, or "" without a proxy.
-	address string
-	// movable is set once a node of this version has seen the request, so that a retry may have another address.
-	movable bool
-}
+type sentOrder struct{ key, response string }
 
 // run sends new work to each node, and then repeats all work on each node.
 func (c *redeliveries) run(nodes ...*node) {
 	c.t.Helper()
 	for _, n := range nodes {
-		for _, address := range []string{"", "192.0.2.1"} {
-			c.sent = append(c.sent, sentOrder{key: fmt.Sprint("key-", len(c.sent)), address: address})
-			c.send(n, &c.sent[len(c.sent)-1])
-		}
+		c.sent = append(c.sent, sentOrder{key: fmt.Sprint("key-", len(c.sent))})
+		c.send(n, &c.sent[len(c.sent)-1])
 	}
 	for _, n := range nodes {
 		for i := range c.sent {
@@ -137,13 +127,9 @@ func (c *redeliveries) run(nodes ...*node) {
 
 func (c *redeliveries) send(n *node, o *sentOrder) {
 	c.t.Helper()
-	addresses := []string{o.address}
-	if !c.older[n] && o.movable {
-		addresses = append(addresses, "198.51.100.7", "")
-	}
-	o.movable = o.movable || !c.older[n]
-
-	for _, address := range addresses {
+	addresses := []string{"", "192.0.2.1", "198.51.100.7"}
+	for i := range addresses {
+		address := addresses[(i+len(c.sent))%len(addresses)] // the first attempt may have any of them
 		header := []string{"Idempotency-Key", o.key}
 		if address != "" {
 			header = append(header, "X-Forwarded-For", address)
@@ -153,7 +139,7 @@ func (c *redeliveries) send(n *node, o *sentOrder) {
 			o.response = got
 		}
 		if got != o.response {
-			c.t.Errorf("%+v from %q, older node %v: got the order %s", *o, address, c.older[n], got)
+			c.t.Errorf("%+v from %q: got the order %s", *o, address, got)
 		}
 		mustExchange(c.t, n.api+"/sums/method", "1", header...)
 	}
@@ -165,17 +151,15 @@ func (c *redeliveries) send(n *node, o *sentOrder) {
 func TestKeysAndWebhooksSideBySide(t *testing.T) {
 	now, before := serviceOf(t, root, "orders"), serviceOf(t, latest(t).checkout(t), "orders")
 	store := "--store=sqlite://" + filepath.Join(t.TempDir(), "journal.db")
-	c := redeliveries{t: t, older: map[*node]bool{}}
+	c := redeliveries{t: t}
 
 	nodes := []*node{joinOrders(t, before, nil, store)}
 	nodes = append(nodes, joinOrders(t, before, nodes[0], store))
-	c.older[nodes[0]], c.older[nodes[1]] = true, true
 	mustExchange(t, nodes[0].api+"/debts/debt", "0")
 	c.run(nodes...)
 
 	for _, program := range []string{now, now, before, before} { // an update and a rollback
 		added := joinOrders(t, program, nodes[1], store)
-		c.older[added] = program == before
 		nodes[0].stop(t)
 		nodes = []*node{nodes[1], added}
 		c.run(nodes...)

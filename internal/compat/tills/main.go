@@ -1,13 +1,15 @@
-// Command tills serves an erasable entity to authenticated users, through a method route and a function route. The
-// test of idempotency keys in a mixed cluster also builds it with the latest release.
+// Command tills serves an erasable entity to each kind of caller, through each kind of route. The tests of idempotency keys
+// in a mixed cluster also build it with the latest release.
 package main
 
 import (
 	"context"
 	"crypto/rand"
+	"encoding/json"
+	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
-	"reflect"
 
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/api"
@@ -16,50 +18,96 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-func main() {
-	var flags struct {
-		Scoped  bool `arg:"--scoped" help:"Use the other scheme of command IDs in release 14."`
-		Swapped bool `arg:"--swapped" help:"Serve /changing with a function."`
+// service has the flags and the methods of the program.
+type service struct {
+	flags struct {
+		Undeclared bool `arg:"--undeclared" help:"Omit Public for the callers 'none' and 'plain', as release 15 allows."`
+		Swapped    bool `arg:"--swapped" help:"Serve /changing with a function."`
 	}
+
+	add   sharding.Method[int, int]
+	erase sharding.Method[struct{}, int]
+}
+
+// failKey is the context key of a bool that is set if a function must fail after its command.
+type failKey struct{}
+
+// muxFor returns a Mux that declares one kind of caller.
+func (s *service) muxFor(n *holdfast.Node, caller string) *api.Mux {
+	m := api.New(n)
+	m.Logger = slog.New(slog.DiscardHandler)
+	switch caller {
+	case "none", "plain":
+		if !s.flags.Undeclared {
+			m = m.Public()
+		}
+	case "public":
+		m = m.Public()
+	case "name":
+		m.User = api.BearerToken
+	case "tenant":
+		m.Caller = func(*http.Request) (api.Caller, error) { return api.Caller{Tenant: "shop"}, nil }
+	case "read":
+		m.Read = func(_ http.ResponseWriter, r *http.Request, q any) error { return json.NewDecoder(r.Body).Decode(q) }
+		fallthrough
+	case "user":
+		m.Caller = func(r *http.Request) (api.Caller, error) { return api.Caller{User: api.BearerToken(r)}, nil }
+	}
+	return m
+}
+
+// addFunctions adds routes whose responses differ each time they run.
+func (s *service) addFunctions(m *api.Mux, n *holdfast.Node) {
+	send := func(ctx context.Context, r sharding.Router, id string, cents int) (string, error) {
+		sum, err := s.add.Ask(ctx, r, id, cents)
+		if fail, _ := ctx.Value(failKey{}).(bool); fail && err == nil {
+			err = errors.New("interrupted")
+		}
+		return fmt.Sprint(sum, " ", rand.Text()), err
+	}
+
+	api.HandleFunc(m, "POST /function/{id}", send)
+	api.HandleFunc(m, "POST /node/{id}", func(ctx context.Context, _ sharding.Router, id string, cents int) (string, error) {
+		return send(ctx, n, id, cents)
+	})
+	api.HandleFunc(m, "POST /generated/{id}", func(ctx context.Context, r sharding.Router, id string, cents int) (string, error) {
+		if _, err := s.add.Ask(ctx, r, id+rand.Text(), cents); err != nil {
+			return "", err
+		}
+		return send(sharding.Live(ctx), r, id, cents) // counts the generated entities
+	})
+	if s.flags.Swapped {
+		api.HandleFunc(m, "POST /changing/{id}", s.add.Ask)
+	} else {
+		api.Handle(m, "POST /changing/{id}", s.add)
+	}
+}
+
+// routes serves each kind of caller under its own prefix. The service "plain" has no functions.
+func (s *service) routes(n *holdfast.Node) http.Handler {
+	all := http.NewServeMux()
+	for _, caller := range []string{"plain", "none", "public", "tenant", "name", "user", "read"} {
+		m := s.muxFor(n, caller)
+		api.Handle(m, "POST /method/{id}", s.add)
+		api.Handle(m, "POST /erase/{id}", s.erase)
+		if caller != "plain" {
+			s.addFunctions(m, n)
+		}
+		all.Handle("/"+caller+"/", http.StripPrefix("/"+caller, m))
+	}
+
+	// The User-Agent is not part of any release's digests.
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		all.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), failKey{}, r.UserAgent() == "fail")))
+	})
+}
+
+func main() {
+	var s service
 	tills := persistence.NewType("till", func(sum, cents int) int { return sum + cents })
 	tills.Shards = 8
 	total := func(sum int) int { return sum }
-	add := persistence.Handle(tills, "add", func(_, cents int) ([]int, error) { return []int{cents}, nil }, total)
-	tip := persistence.Handle(tills, "tip", func(_, cents int) ([]int, error) { return []int{cents}, nil }, total)
-	erase := persistence.Erase(tills, "erase", func(int, struct{}) ([]int, error) { return nil, nil }, total)
-	routes := func(n *holdfast.Node) http.Handler {
-		m := api.New(n)
-		m.Caller = func(r *http.Request) (api.Caller, error) {
-			return api.Caller{Tenant: "shop", User: api.BearerToken(r)}, nil
-		}
-		// Release 14 nodes: only they have this field.
-		if scoped := reflect.ValueOf(m).Elem().FieldByName("ScopedCommandIDs"); scoped.IsValid() {
-			scoped.SetBool(flags.Scoped)
-		}
-		api.Handle(m, "POST /method/{id}", add)
-		if flags.Swapped {
-			api.HandleFunc(m, "POST /changing/{id}", tip.Ask)
-		} else {
-			api.Handle(m, "POST /changing/{id}", tip)
-		}
-		api.Handle(m, "POST /erase/{id}", erase)
-		// The response differs each time the function runs.
-		api.HandleFunc(m, "POST /function/{id}", func(ctx context.Context, r sharding.Router, id string, cents int) (string, error) {
-			sum, err := add.Ask(ctx, r, id, cents)
-			return fmt.Sprint(sum, " ", rand.Text()), err
-		})
-		throughNode := func(ctx context.Context, _ sharding.Router, id string, cents int) (int, error) {
-			return add.Ask(ctx, n, id, cents)
-		}
-		api.HandleFunc(m, "POST /node/{id}", throughNode)
-
-		// These routes belong to a service in which only a middleware would identify the users.
-		open := api.New(n).Public()
-		api.Handle(open, "POST /open/method/{id}", add)
-		api.HandleFunc(open, "POST /open/function/{id}", add.Ask)
-		api.HandleFunc(open, "POST /open/node/{id}", throughNode)
-		m.Public().Handle("POST /open/", open)
-		return m
-	}
-	app.Main(holdfast.Config{Cluster: "tills", Entities: []sharding.Entity{tills}, HTTP: &holdfast.HTTP{Handler: routes}}, &flags)
+	s.add = persistence.Handle(tills, "add", func(_, cents int) ([]int, error) { return []int{cents}, nil }, total)
+	s.erase = persistence.Erase(tills, "erase", func(int, struct{}) ([]int, error) { return nil, nil }, total)
+	app.Main(holdfast.Config{Cluster: "tills", Entities: []sharding.Entity{tills}, HTTP: &holdfast.HTTP{Handler: s.routes}}, &s.flags)
 }

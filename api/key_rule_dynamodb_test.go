@@ -35,5 +35,7 @@ func TestKeyRuleOnDynamoDB(t *testing.T) {
 	t.Cleanup(func() { _ = store.Close() })
 	k := newKeyModel(t, 300, time.Hour)
 	k.noTransactions = true // the emulator has none
-	k.use(nodeWith(t, store, k.sums), 0, 30)
+	n := nodeWith(t, store, k.sums, tallies)
+	checkSentences(t, n)
+	k.use(n, 0, 30)
 }

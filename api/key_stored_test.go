@@ -206,7 +206,8 @@ func TestKeysOfEarlierReleases(t *testing.T) {
 				// The key remains free for other users.
 				r, w := httptest.NewRequestWithContext(c.Context(), http.MethodPost, "/method/method-user", strings.NewReader("1")), httptest.NewRecorder()
 				r.Header = http.Header{"Idempotency-Key": {"k"}, "Authorization": {"Bearer cleo"}}
-				if s.mux(c.Node(0), "user").ServeHTTP(w, r); strings.TrimSpace(w.Body.String()) != "3" {
+				s.mux(c.Node(0), "user").ServeHTTP(w, r)
+				if strings.TrimSpace(w.Body.String()) != "3" {
 					c.Errorf("another user: got %d %s, want the sum 3", w.Code, w.Body)
 				}
 			})

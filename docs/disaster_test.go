@@ -128,14 +128,14 @@ func TestDisasterGuide(t *testing.T) {
 
 	for _, c := range slices.DeleteFunc(commands(t), func(c command) bool { return c.page != page }) {
 		switch out := d.run(c.text); {
-		case strings.Contains(c.text, "--hold"):
+		case strings.Contains(c.text, "journal restored sqlite"):
 			d.start("live.db")
 			d.run(`curl -sS --noproxy '*' -w ' %{url_effective} %{http_code}' "$HOLDFAST_URL"/{startup,alive,ready}`, "startup 200", "alive 200", "ready 503")
 		case strings.Contains(c.text, "workflows cancel"):
 			d.run("holdfast workflows list | grep p-17", "canceled")
 		case strings.Contains(c.text, "schedules list"):
 			d.env = append(d.env, "DUE="+regexp.MustCompile(`\S+T00:00:00Z`).FindString(out))
-		case strings.Contains(c.text, "journal resume"):
+		case strings.Contains(c.text, "journal resume sqlite"):
 			waittest.Until(t, "the request to restart", func() bool { return strings.Contains(d.run("holdfast status"), "still holds its work") })
 		case strings.Contains(c.text, "--since") && !strings.Contains(out, "-lost order"):
 			t.Errorf("%s: got %q, want the lost order", c.text, out)

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
+	"os"
+	"path/filepath"
 
+	"github.com/holdfast-go/holdfast/persistence/journal/archive"
 	"github.com/holdfast-go/holdfast/persistence/journal/open"
 )
 
@@ -26,12 +28,38 @@ func (c *backupCmd) Run(e *environment) error {
 		if !ok {
 			return usagef("%s is not a file: use the database's own backups, or stop the cluster and use 'holdfast journal export'", open.Name(c.Store))
 		}
-		if err := b.Backup(e.ctx, c.File); errors.Is(err, fs.ErrExist) {
+		if _, err := os.Lstat(c.File); err == nil {
 			return usagef("%s exists: choose another file", c.File)
-		} else if err != nil {
+		}
+		if err := writeHeldBackup(e.ctx, b, c.File); err != nil {
 			return err
 		}
-		_, err := fmt.Fprintf(e.stdout, "%s contains every write that was acknowledged before the backup started\n", c.File)
+
+		_, err := fmt.Fprintf(e.stdout, "%s contains every write that was acknowledged before the backup started\n%s\n", c.File, backupIsHeld)
 		return err
 	})
+}
+
+const backupIsHeld = "the backup's work is held: to use it, run 'holdfast journal restored', and later 'holdfast journal resume'"
+
+// writeHeldBackup creates a backup whose work is held. The file gets its final name only when it has that mark.
+func writeHeldBackup(ctx context.Context, from backer, file string) (err error) {
+	dir, err := os.MkdirTemp(filepath.Dir(file), filepath.Base(file)+".part") // also for the store's auxiliary files
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+
+	part := filepath.Join(dir, "journal.db")
+	if err := from.Backup(ctx, part); err != nil {
+		return err
+	}
+	s, err := open.Open(ctx, open.FileURL(part), open.Config{Retention: keepRecords})
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(archive.HoldNew(ctx, s), s.Close()); err != nil {
+		return err
+	}
+	return os.Rename(part, file)
 }

@@ -176,6 +176,7 @@ func restoredRenamedAndMoved(t *testing.T, url string, backup func() string) {
 	}
 
 	operate(t, "journal", "restored", restored)
+	operate(t, "journal", "resume", restored)
 	m.start("bank", restored)
 	m.ask(m.add, "a", "before", 1, 1) // it has run
 	m.ask(m.add, "a", "after", 10, 11)

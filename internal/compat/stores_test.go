@@ -29,6 +29,7 @@ func TestBankResumesFromExport(t *testing.T) {
 		url := "sqlite://" + filepath.Join(data, "bank.sqlite")
 		operate(t, "journal", "import", "--force", r.path("bank.jsonl"), url)
 		operate(t, "journal", "verify", url)
+		operate(t, "journal", "resume", url)
 		n := serve(t, built(t, "demo-bank"), "--data="+data)
 		checkBank(t, n, r.path("bank.json"))
 		n.stop(t)

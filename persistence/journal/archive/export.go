@@ -21,6 +21,8 @@ type Options struct {
 	// Force lets the operation proceed even if a cluster appears to be running (see
 	// [ErrAlive]). If the cluster really is running, the copy may miss some of its writes.
 	Force bool
+	// Hold makes [Import] mark its target as [Hold] does, before any node can start on it.
+	Hold bool
 	// Owner is the name of the importer in the claim rows. Defaults to "import".
 	Owner string
 	// Progress receives a line of text about every five seconds, unless it is nil.

@@ -22,7 +22,8 @@ const (
 // placeholder is the type of events that are written in place of forgotten ones, and then forgotten.
 const placeholder = "forgotten"
 
-// Import reads an archive from r and writes its contents to an empty store.
+// Import reads an archive from r and writes its contents to an empty store. The store
+// then has the unfinished work of the original, so set o.Hold unless it replaces the original.
 //
 // Import checks the store before writing anything, and returns [ErrNotEmpty],
 // [ErrUnfinished] or [ErrAlive] if the store is unsuitable. If Import fails after that,
@@ -60,6 +61,11 @@ func Import(ctx context.Context, r io.Reader, s Store, o Options) (Footer, error
 	}
 	if err := m.storeRows(ctx, h.Clusters); err != nil {
 		return Footer{}, err
+	}
+	if o.Hold {
+		if err := markHeld(ctx, s); err != nil {
+			return Footer{}, err
+		}
 	}
 	if err := m.setVoters(ctx, append(m.names, importRow), nil); err != nil {
 		return Footer{}, err

@@ -16,7 +16,8 @@ import (
 )
 
 // Restored prepares a store for use after it has been restored from a backup, or after a
-// standby that may lack commits has been promoted. Stop all nodes before calling it.
+// standby that may lack commits has been promoted. Stop all nodes, and call [Hold]
+// first, so that overdue work does not start with the nodes.
 //
 // A backup of a running cluster lists that cluster's voting nodes, and new nodes would wait
 // for them. Restored clears these lists, and returns the clusters whose list it cleared. It
@@ -134,6 +135,21 @@ func Hold(ctx context.Context, s Store) error {
 		return err
 	}
 	return markHeld(ctx, s)
+}
+
+// HoldNew is like [Hold] for a store that the caller has just created, so it does not watch for
+// a running cluster. It keeps the mark of a move or of an unfinished import, which stops nodes too.
+//
+// Internal to Holdfast: it can change in any release.
+func HoldNew(ctx context.Context, s Store) error {
+	switch err := checkUsable(ctx, s); {
+	case err == nil:
+		return markHeld(ctx, s)
+	case errors.Is(err, mark.ErrHeld), errors.Is(err, ErrMoved), errors.Is(err, ErrUnfinished):
+		return nil
+	default:
+		return err
+	}
 }
 
 // markHeld writes the marks of a hold.

@@ -192,7 +192,8 @@ func TestLossOfRegion(t *testing.T) {
 	a.stop(os.Kill)
 	succeed(t, dbA.Stop("immediate"), dbB.Start(), promote(dbB))
 
-	d.run("the store is ready", "journal", "restored", urlOf(dbB))
+	d.run("the work is held", "journal", "restored", urlOf(dbB))
+	d.run("the hold is removed", "journal", "resume", urlOf(dbB))
 	began := time.Now()
 	b.start(urlOf(dbB))
 	b.send(http.MethodPost, "/orders/3", `"new customer"`)
@@ -249,7 +250,7 @@ func TestRestoreWithHold(t *testing.T) {
 	})
 	r.stop(os.Kill)
 
-	d.run("the work is held", "journal", "restored", urlOf(backup), "--hold")
+	d.run("the work is held", "journal", "restored", urlOf(backup))
 	before := d.setClosed(false)
 	r.start(urlOf(backup), "--allow-entity-calls")
 	d.run("all work is held", "status", r.url())

@@ -149,7 +149,7 @@ package persistence
 //	earlierRun           run of a handler        earlierRun.mu                         dedup.go
 //	recentHashes         assignment of a shard   recentHashes.mu                       dedup.go
 //	replay               long load               its goroutine; replays.mu to find it  replays.go
-//	handled              entity type on a node   handled.mu                            retain_projections.go
+//	retentionPauses      entity type on a node   retentionPauses.mu                    deletion.go
 //	scanner              entity type on a node   its goroutine; indexing for the cache reminder_scan.go
 //	shardlog.Fence       assignment of a shard   Fence.mu                              internal/shardlog
 //	reminders.Scheduler  entity type on a node   see its package                       internal/reminders

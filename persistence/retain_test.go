@@ -4,14 +4,14 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"iter"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/record/sweep"
 	"github.com/holdfast-go/holdfast/internal/testkit/shardtest"
-	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/internal/wiring/services"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal"
@@ -81,18 +81,21 @@ func TestKeepEventsWaitsForProjections(t *testing.T) {
 	p, store, shared := newPeople(0), memory.New(), services.NewWithBell()
 	p.KeepEvents, p.SnapshotEvery = time.Hour, 10
 	now := time.Now()
-	var since atomic.Pointer[time.Time] // the projection stands at an event of then
-	began := now
-	since.Store(&began)
-	shared.Bell.Need("person", func(context.Context, int) (time.Time, error) { return *since.Load(), nil })
+	var first atomic.Uint64 // the first unhandled event, or 0
+	first.Store(1)
+	err := shared.Sweeps.Add("person", sweep.Projection{Unhandled: func(context.Context, int) iter.Seq2[*journal.Tailed, error] {
+		return func(yield func(*journal.Tailed, error) bool) {
+			e := journal.Tailed{ID: "a"}
+			e.Seq, e.Time = first.Load(), now // the check must not depend on its time
+			if e.Seq > 0 {
+				yield(&e, nil)
+			}
+		}
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
 	n := newNodeWith(t, "node-1", p, store, 1, persistence.BindOptions{Now: func() time.Time { return now }, Services: shared})
-	ctx, cancel := context.WithCancel(t.Context())
-	var background sync.WaitGroup
-	background.Go(func() { n.def.Background(ctx, sharding.Local{}) })
-	t.Cleanup(func() {
-		cancel()
-		background.Wait()
-	})
 	st := journal.Stream{Shard: journal.Shard{Type: "person", Index: n.shard("a")}, ID: "a"}
 	use := func(events int) (forgotten uint64) {
 		t.Helper()
@@ -110,17 +113,9 @@ func TestKeepEventsWaitsForProjections(t *testing.T) {
 		t.Errorf("got %d events forgotten that the projection has not handled", got)
 	}
 
-	for over := time.After(waittest.Limit(t)); ; {
-		handled := now
-		since.Store(&handled) // it goes on
-		if use(10) > 0 {
-			return
-		}
-		select {
-		case <-over:
-			t.Fatal("events are kept that the projection has handled")
-		default:
-		}
+	first.Store(0)
+	if got := use(20); got < 100 {
+		t.Errorf("got %d events forgotten, want at least the 100 that the projection has handled", got)
 	}
 }
 

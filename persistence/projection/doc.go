@@ -83,8 +83,8 @@
 //
 // # Guarantees
 //
-//  1. The handler receives every acknowledged event, in order for each entity. It can miss events that
-//     are erased, renewed or expired first, and intermediate values of a durable state. If KeepEvents
+//  1. The handler receives every acknowledged event, in order for each entity. It can miss erased
+//     events, those deleted before it was deployed, and intermediate values of a durable state. If KeepEvents
 //     deleted events before the handler received them, the view has a [Defect].
 //  2. With SQLite and PostgreSQL, an event takes effect on the view exactly once, even if processes are
 //     killed, stopped or superseded, or the database fails.
@@ -109,8 +109,8 @@
 //  8. The commands of a reaction take effect once on durable entities, in order for each source entity,
 //     if each attempt sends the same commands. A reaction does not handle its history again after a
 //     restore, a copy or an admin operation.
-//  9. An event that a reaction has finished is not handled again after a graceful stop or a copy. If Renew
-//     deletes an unfinished event, the reaction has a Defect. An event with a new field waits for the release
+//  9. An event that a reaction has finished is not handled again after a graceful stop or a copy. Renew
+//     never deletes an unfinished event. An event with a new field waits for the release
 //     that has added it.
 package projection
 

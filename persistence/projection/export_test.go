@@ -15,11 +15,6 @@ func IdempotentInStreams(store journal.Streams, rows uint64) *InJournal {
 	return v
 }
 
-// Unhandled is what entities ask before they drop events.
-func (b *Bound[E, Tx]) Unhandled(ctx context.Context, slice int) (time.Time, error) {
-	return b.e.firstUnhandledTime(ctx, slice)
-}
-
 // Effects is a transaction of a ConcurrentView. Its functions are called when it commits.
 type Effects []func()
 

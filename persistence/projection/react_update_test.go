@@ -21,7 +21,6 @@ import (
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
 	"github.com/holdfast-go/holdfast/persistence/projection"
-	"github.com/holdfast-go/holdfast/problems"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
@@ -208,59 +207,6 @@ func TestReactionWithUnknownField(t *testing.T) {
 			}
 		})
 	})
-}
-
-func TestReactionWithRenew(t *testing.T) {
-	slowtest.Skip(t)
-	for name, test := range map[string]struct {
-		// each is how long an event takes, and pause is the time between two events.
-		each, pause time.Duration
-		// itself is set if the reaction sends the Renew.
-		itself, lost bool
-	}{
-		"healthy":          {each: 20 * time.Millisecond, pause: 5 * time.Millisecond},
-		"slow, but loaded": {each: 4 * time.Second, pause: 5 * time.Second},
-		"sent by reaction": {itself: true},
-		"behind":           {each: 10 * time.Second, pause: time.Second, lost: true},
-	} {
-		t.Run(name, func(t *testing.T) {
-			from := newList("from")
-			renew := persistence.Renew(from.Type, "renew", func(int, struct{}) ([]int, error) { return nil, nil }, func(int) int { return 0 })
-			var handled atomic.Int64
-			reaction := projection.React("outbox", from.Type, projection.FromNow(), func(ctx context.Context, r sharding.Router, e projection.Envelope[int]) error {
-				pass(test.each)
-				handled.Add(1)
-				if test.itself && e.Event == 2 {
-					return renew.Tell(ctx, r, e.Entity, struct{}{})
-				}
-				return nil
-			})
-			holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 1, Entities: []sharding.Entity{from.Type, reaction}}, func(c *holdfasttest.Cluster) {
-				handled.Store(0)
-				pass(5 * time.Second)
-				for n := range 3 {
-					pass(test.pause)
-					from.mustAdd(c, "till", n)
-				}
-
-				pass(5 * time.Millisecond)
-				if !test.itself {
-					if _, err := renew.Ask(c.Context(), c, "till", struct{}{}); err != nil {
-						c.Fatal(err)
-					}
-				}
-
-				pass(40 * time.Second)
-				open := c.Node(0).Problems(c.Context()).Problems
-				reported := slices.ContainsFunc(open, func(p problems.Problem) bool {
-					return strings.Contains(p.What, "the reaction outbox has missed events that Renew has deleted")
-				})
-				if n := handled.Load(); (n < 3) != test.lost || reported != test.lost {
-					c.Errorf("got %d of 3 events and problems %+v, want a reported loss: %t", n, open, test.lost)
-				}
-			})
-		})
-	}
 }
 
 // The log must not claim that a failing event was handled if it was erased instead.

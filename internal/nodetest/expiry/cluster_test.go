@@ -55,8 +55,7 @@ func findProblem(ctx context.Context, n *holdfast.Node, kind problems.Kind) (p p
 func ignore(projection.Envelope[change]) error { return nil }
 
 func TestIncompatibleProjection(t *testing.T) {
-	silent, complete := plainShop(), newShop(day, nil)
-	persistence.Expire(silent.Type, persistence.Expiry[cart, change]{After: day})
+	complete := newShop(day, nil)
 	totals := projection.New(projection.Config[change, projection.NoTx]{
 		Name: "totals", Source: complete.Type, View: projection.Idempotent(nil),
 		Handle: func(context.Context, projection.NoTx, projection.Envelope[change]) error { return nil },
@@ -65,11 +64,8 @@ func TestIncompatibleProjection(t *testing.T) {
 		want     string
 		entities []sharding.Entity
 	}{
-		{`must set Expiry.Last, because the view "list"`, []sharding.Entity{silent, silent.view("list", ignore)}},
-		{`must set Expiry.Last, because the reaction "mail"`, []sharding.Entity{silent.reaction("mail", ignore), silent}},
 		{`"totals" (version 1) must set AllowGaps`, []sharding.Entity{complete, totals}},
 		{`"totals" (version 1) must set AllowGaps`, []sharding.Entity{totals, complete}},
-		{"", []sharding.Entity{silent}},
 		{"", []sharding.Entity{plainShop(), totals}},
 		{"", []sharding.Entity{complete, complete.view("list", ignore), complete.reaction("mail", ignore)}},
 	} {

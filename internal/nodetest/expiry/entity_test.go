@@ -211,8 +211,8 @@ func TestUnknownFields(t *testing.T) {
 	for _, durable := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			store := memory.New()
-			newer, set := newSessions(&persistence.Expiry[giftSession, giftSession]{After: idle}, durable)
-			older, _ := newSessions(&persistence.Expiry[session, session]{After: idle}, durable)
+			newer, set := newSessions(&persistence.Expiry[giftSession, giftSession]{After: idle, Last: []giftSession{{}}}, durable)
+			older, _ := newSessions(&persistence.Expiry[session, session]{After: idle, Last: []session{{}}}, durable)
 			n := start(t, store, newer)
 			ask(t, set, n, "a", giftSession{"anna", true})
 			n.End()
@@ -239,7 +239,6 @@ func TestExpiredEntityIsNotRewritten(t *testing.T) {
 		// seq is the final number of an entity with one event, and events is its number of stored events.
 		seq, events int
 	}{
-		"no events":     {false, nil, 1, 0},
 		"two events":    {false, []session{{"x"}, {"y"}}, 3, 2},
 		"zero state":    {true, nil, 2, 1},
 		"another state": {true, []session{{"x"}}, 2, 1},

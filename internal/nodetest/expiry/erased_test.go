@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"log/slog"
 	"slices"
 	"strings"
 	"testing"
@@ -89,18 +88,13 @@ func TestErasedEntityDoesNotExpire(t *testing.T) {
 	}
 }
 
-func TestWarningForEmptyLast(t *testing.T) {
-	sum := func(a, b int) int { return a + b }
-	for _, tt := range []struct {
-		typ  *persistence.Type[int, int]
-		last []int
-		want bool
-	}{{persistence.NewType("empty", sum), nil, true}, {persistence.NewType("event", sum), []int{0}, false}, {persistence.NewState[int]("state"), nil, false}} {
-		var log strings.Builder
-		persistence.Expire(tt.typ, persistence.Expiry[int, int]{After: idle, Last: tt.last})
-		tt.typ.BindStore(memory.New(), persistence.BindOptions{Logger: slog.New(slog.NewTextHandler(&log, nil))})
-		if strings.Contains(log.String(), "Expiry.Last") != tt.want {
-			t.Errorf("%s: got the log %q, want a warning only if %v", tt.typ.Name(), log.String(), tt.want)
+func TestEmptyLast(t *testing.T) {
+	events, state := persistence.NewType("events", func(a, b int) int { return a + b }), persistence.NewState[int]("state")
+	for typ, wantError := range map[*persistence.Type[int, int]]bool{events: true, state: false} {
+		persistence.Expire(typ, persistence.Expiry[int, int]{After: idle})
+		err := typ.BindStore(memory.New(), persistence.BindOptions{}).Definition().Err
+		if (err != nil && strings.Contains(err.Error(), "Expiry.Last")) != wantError {
+			t.Errorf("%s: got %v, want an error about Expiry.Last: %t", typ.Name(), err, wantError)
 		}
 	}
 }

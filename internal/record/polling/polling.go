@@ -105,8 +105,8 @@ func (p *Poller) Usable() bool { return p != nil && !p.unsupported.Load() }
 func (p *Poller) Hurry() { p.soon.Notify() }
 
 // Wait blocks until the caller should read its slice after an offset again, or until ctx is done. It also returns
-// when it receives from bell or deadline, and reports whether it was the bell.
-func (p *Poller) Wait(ctx context.Context, slice int, after journal.Offset, bell <-chan struct{}, deadline <-chan time.Time) (rung bool) {
+// when it receives from bell, and reports whether that was the reason.
+func (p *Poller) Wait(ctx context.Context, slice int, after journal.Offset, bell <-chan struct{}) (rung bool) {
 	w := &waiter{slice: slice, at: after, refresh: time.Now().Add(wait.Jitter(refreshAfter, 0.25)), woken: wait.NewSignal()}
 	p.mu.Lock()
 	p.waiters[w] = struct{}{}
@@ -128,8 +128,6 @@ func (p *Poller) Wait(ctx context.Context, slice int, after journal.Offset, bell
 	for {
 		select {
 		case <-ctx.Done():
-			return false
-		case <-deadline:
 			return false
 		case <-bell:
 			return true

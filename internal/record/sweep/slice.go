@@ -234,8 +234,13 @@ func (x *slice) deleteAll(ctx context.Context, due []Candidate, now time.Time) *
 		if obstacle := x.checkClocks(ctx, now); obstacle != nil {
 			return obstacle
 		}
-		if obstacle := x.node.checkProjections(reading, x.cfg.Type, x.index, due); obstacle != nil {
-			return obstacle
+
+		d := Deletion{Slice: x.name(), Last: map[string]uint64{}}
+		for _, c := range due {
+			d.Last[c.ID] = max(d.Last[c.ID], c.Seq)
+		}
+		if behind, ok := errors.AsType[*BehindError](x.node.CheckHandled(reading, d)); ok {
+			return &obstacleError{"the " + behind.Projection + " is behind", behind.Err}
 		}
 	}
 

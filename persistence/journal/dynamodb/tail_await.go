@@ -12,7 +12,7 @@ import (
 // done. Tail reads an eventually consistent index, so the absence of an event does not otherwise show that a
 // reader has passed it. AwaitTail returns only if some reader is following the stream's slice.
 //
-// Projection.Await calls this method; applications do not need it.
+// Projection.Await and deletions of events call this method; applications do not need it.
 func (s *Store) AwaitTail(ctx context.Context, st journal.Stream) error {
 	leave, err := s.enter(ctx)
 	if err != nil {

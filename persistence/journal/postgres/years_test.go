@@ -5,7 +5,6 @@ package postgres_test
 import (
 	"context"
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
@@ -24,20 +23,18 @@ func TestDatabaseLastsForYears(t *testing.T) {
 }
 
 func TestExpiredCartsStaySmallForYears(t *testing.T) {
-	for last, limit := range map[bool]int64{false: 550, true: 900} {
-		t.Run(fmt.Sprint("last event ", last), func(t *testing.T) {
-			store, size := yearsStore(t)
-			if err := store.Open(t).Close(); err != nil {
-				t.Fatal(err)
-			}
-			empty := size()
-			count := yeartest.Carts(t, store, last)
-			each := (size() - empty) / int64(count)
-			t.Logf("%d carts have left %d bytes each", count, each)
-			if each > limit {
-				t.Errorf("got %d bytes per cart, want at most %d", each, limit)
-			}
-		})
+	const limit = 900
+	store, size := yearsStore(t)
+	if err := store.Open(t).Close(); err != nil {
+		t.Fatal(err)
+	}
+
+	empty := size()
+	count := yeartest.Carts(t, store)
+	each := (size() - empty) / int64(count)
+	t.Logf("%d carts have left %d bytes each", count, each)
+	if each > limit {
+		t.Errorf("got %d bytes per cart, want at most %d", each, limit)
 	}
 }
 

@@ -44,11 +44,11 @@ type shop struct {
 
 // Carts creates and abandons carts for a year, and checks that each expires after a month. It returns their number
 // when all have expired, and the store has had time to delete their command records. The caller can then measure
-// what they have left. If last is set, each cart keeps one event. The IDs have 36 bytes, and the events have 100.
-func Carts(t *testing.T, s Store, last bool) (count int) {
+// what they have left. Each cart keeps one event. The IDs have 36 bytes, and the events have 100.
+func Carts(t *testing.T, s Store) (count int) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		p := newShop(&life{t: t, s: s, rng: rand.New(rand.NewPCG(s.Seed, 0))}, last)
+		p := newShop(&life{t: t, s: s, rng: rand.New(rand.NewPCG(s.Seed, 0))})
 		const year = 365 * day
 		for began := p.trueTime(); p.trueTime().Sub(began) < year+month+3*cartsEvery && !t.Failed(); sleep(cartsEvery) {
 			if s.Move != nil && p.trueTime().Sub(began) > year/2 {
@@ -69,7 +69,7 @@ func Carts(t *testing.T, s Store, last bool) (count int) {
 	return count
 }
 
-func newShop(l *life, last bool) *shop {
+func newShop(l *life) *shop {
 	p := &shop{life: l, created: map[string]time.Time{}}
 	p.carts = persistence.NewType("cart", func(c cart, e cartEvent) cart {
 		if e.Expired {
@@ -79,11 +79,7 @@ func newShop(l *life, last bool) *shop {
 	})
 	p.carts.SnapshotEvery = cartEvents / 2
 	p.add = persistence.Handle(p.carts, "add", func(_ cart, item string) ([]cartEvent, error) { return []cartEvent{{Item: item}}, nil }, func(c cart) int { return c.Items })
-	x := persistence.Expiry[cart, cartEvent]{After: month}
-	if last {
-		x.Last = []cartEvent{{Expired: true}}
-	}
-	persistence.Expire(p.carts, x)
+	persistence.Expire(p.carts, persistence.Expiry[cart, cartEvent]{After: month, Last: []cartEvent{{Expired: true}}})
 	return p
 }
 

@@ -16,27 +16,26 @@ import (
 
 func TestSizeOfExpiredCarts(t *testing.T) {
 	slowtest.Skip(t)
-	for last, limit := range map[bool]int64{false: 350, true: 500} {
-		path := filepath.Join(t.TempDir(), "journal.db")
-		open := func(t *testing.T) journal.Journal {
-			t.Helper()
-			s, err := sqlite.Open(t.Context(), sqlite.Config{Path: path})
-			if err != nil {
-				t.Fatal(err)
-			}
-			return s
-		}
-		if err := open(t).Close(); err != nil {
+	const limit = 500
+	path := filepath.Join(t.TempDir(), "journal.db")
+	open := func(t *testing.T) journal.Journal {
+		t.Helper()
+		s, err := sqlite.Open(t.Context(), sqlite.Config{Path: path})
+		if err != nil {
 			t.Fatal(err)
 		}
+		return s
+	}
+	if err := open(t).Close(); err != nil {
+		t.Fatal(err)
+	}
 
-		empty := vacuumedSize(t, path)
-		count := yeartest.Carts(t, yeartest.Store{Seed: seed, Open: open}, last)
-		each := (vacuumedSize(t, path) - empty) / int64(count)
-		t.Logf("last event = %v: %d carts have left %d bytes each", last, count, each)
-		if each > limit {
-			t.Errorf("got %d bytes per cart, want at most %d", each, limit)
-		}
+	empty := vacuumedSize(t, path)
+	count := yeartest.Carts(t, yeartest.Store{Seed: seed, Open: open})
+	each := (vacuumedSize(t, path) - empty) / int64(count)
+	t.Logf("%d carts have left %d bytes each", count, each)
+	if each > limit {
+		t.Errorf("got %d bytes per cart, want at most %d", each, limit)
 	}
 }
 

@@ -20,7 +20,8 @@ func BenchmarkBreakdown(b *testing.B) {
 	current := all[len(all)-1].binary
 	load := bankLoad{bankClients, zipf(), 0.2}
 	_, url := newDatabase(b)
-	sql := connectBank(b, url, startBanks(b, current, bankProcesses, func(int) []string { return []string{"-database", url} })).opened(typicalAccounts)
+	apis, _ := startBanks(b, current, bankProcesses, func(int) []string { return []string{"-database", url} })
+	sql := connectBank(b, url, apis).opened(typicalAccounts)
 	start := func(binary, flags string) *testBank {
 		return startHoldfast(b, binary, strings.Fields(flags)...).opened(typicalAccounts)
 	}

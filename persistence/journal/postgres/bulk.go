@@ -195,7 +195,6 @@ func (s *Store) removeStreams(ctx context.Context, batch []bulk.Removal) error {
 	var statements pgx.Batch
 	var fenced error
 	for _, r := range batch {
-		s.hints.drop(r.Stream)
 		sql, args := removeStreamSQL, []any{r.Stream.Type, r.Stream.ID, r.Stream.Index, r.Token.Generation, r.Token.Epoch, r.Token.Activation}
 		if r.Command != "" {
 			sql, args = removeCommandSQL, append(args, r.Command)

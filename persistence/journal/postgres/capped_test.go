@@ -80,7 +80,7 @@ func startDistantBanks(b *testing.B) (banks []namedBank, oneStatement *testBank)
 	database := delayed(b, "127.0.0.1:0", server.Addr())
 	distant := func(url string) string { return strings.Replace(url, server.Addr(), database, 1) }
 	start := func(name, binary, url string, flags func(n int) []string) *testBank {
-		apis := startBanks(b, binary, bankProcesses, flags)
+		apis, _ := startBanks(b, binary, bankProcesses, flags)
 		for i := range apis {
 			apis[i] = delayed(b, "127.0.0.1:0", apis[i])
 		}

@@ -164,7 +164,7 @@ func BenchmarkIdleCluster(b *testing.B) {
 				name, url := newDatabase(b)
 				execSQL(b, "ALTER DATABASE "+name+" SET log_statement = 'all'", "ALTER DATABASE "+name+" SET log_parameter_max_length = 0")
 				nodes := holdfastBank(b, url, c.nodes)
-				apis := startBanks(b, v.binary, c.nodes, func(n int) []string { return append(nodes(n), "-views", strconv.Itoa(c.views)) })
+				apis, _ := startBanks(b, v.binary, c.nodes, func(n int) []string { return append(nodes(n), "-views", strconv.Itoa(c.views)) })
 				openAccounts(b, connectBank(b, url, apis).clients, fewAccounts)
 				// If the start was slow, slices are followed separately for a minute.
 				time.Sleep(time.Minute + 2*postgres.DefaultIdleTimeout)
@@ -194,4 +194,30 @@ func logged(tb testing.TB) (statements, pings int) {
 	}
 	pings = bytes.Count(log, []byte("statement: -- ping"))
 	return bytes.Count(log, []byte("LOG:  execute ")) + bytes.Count(log, []byte("LOG:  statement: ")) - pings, pings
+}
+
+// BenchmarkTypicalCost compares the processor time per request of the typical mix with the baseline. It measures the
+// database and the nodes separately, and depends less on the machine's other work than a rate does.
+func BenchmarkTypicalCost(b *testing.B) {
+	var sides []turns.Side
+	var banks []*testBank
+	spent := map[*testBank]time.Duration{}
+	for _, v := range builds(b) {
+		bank := startHoldfast(b, v.binary, "-api", "-views", "1", "-in-memory", "1500").withHistories(typicalAccounts)
+		side, nodes := bank.side(v.name, 0, bankLoad{bankClients, zipf(), 0.2}), turns.Processor(0, bank.pids...)
+		run := side.Run
+		side.Run = func(d time.Duration) float64 {
+			before := nodes()
+			defer func() { spent[bank] += nodes() - before }()
+			return run(d)
+		}
+		sides, banks = append(sides, side), append(banks, bank)
+	}
+
+	for b.Loop() {
+		reportBanks(b, sides)
+	}
+	for i, bank := range banks {
+		b.ReportMetric(float64(spent[bank].Microseconds())/float64(bank.calls), "µs-of-nodes-"+sides[i].Name)
+	}
 }

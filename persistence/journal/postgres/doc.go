@@ -22,10 +22,8 @@
 // whole group or nothing. Each shard has a fence row that holds its current token. The
 // statement locks those rows FOR SHARE and checks the tokens.
 //
-// The statement also checks the last sequence number of each stream. It skips this check if
-// the store has cached the number since it claimed the shard. In any case, a sequence
-// number that is already in use causes a key violation, as does a command ID that is
-// already recorded.
+// The statement also checks the last sequence number of each stream. A sequence number that is
+// already in use causes a key violation, as does a command ID that is already recorded.
 //
 // If any append in a group conflicts, a second statement checks each stream's sequence number
 // and each command ID, and writes only the valid appends. Another query determines why the
@@ -90,8 +88,7 @@
 //     alone.
 //  4. Tails miss no event if transactions commit out of order.
 //  5. Every error correctly reports whether something was written.
-//  6. The store caches the last sequence number of a stream, but the database detects a cached
-//     number that is wrong.
+//  6. An append never leaves a gap in a stream, even if the tables were restored in the meantime.
 //  7. Open rejects tables that were created by a newer release or by an unrelated program, and
 //     does not change them.
 //  8. The store uses only a server that accepts writes. The server must also have the same
@@ -125,11 +122,11 @@ package postgres
 //   - Guarantee 3: TestInterruptedNodeHoldsNoLock
 //   - Guarantee 4: TestTailWaitsForLateCommits
 //   - Guarantee 5: TestErrorsAreAccurateUnderConnectionFaults, TestErrorsAreClassified
-//   - Guarantee 6: TestWrongHintIsDetected, TestHintRequiresTokenOfThisStore
+//   - Guarantee 6: TestAppendAfterRestoreLeavesNoGap, TestSharedTokenForksNoStream
 //   - Guarantee 7: TestOpenRejectsForeignTables
 //   - Guarantee 8: TestStoreLeavesReadOnlyServer, TestReadOnlyServerIsRejected,
 //     TestStoreAcceptsOnlyItsOwnHistory
-//   - Guarantee 9: TestAcknowledgmentWaitsForStandby, TestLocalCommitsWithSynchronousStandby
+//   - Guarantee 9: TestAcknowledgmentWaitsForStandby, TestLocalCommitsWaitForStandby
 //   - Guarantee 10: TestBankRunsWithEachLoginOfGuides, TestPasswordIsReadAgain, TestClientCertificate
 //   - Guarantee 11: TestSessionSharingPoolerIsRejected, TestBusyPooler
 //   - Guarantee 12: TestArbiterWhileOtherConnectionsAreBusy

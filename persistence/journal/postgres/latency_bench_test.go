@@ -20,7 +20,8 @@ func BenchmarkLatency(b *testing.B) {
 	all := builds(b)
 	binary := all[len(all)-1].binary
 	_, url := newDatabase(b)
-	statement := connectBank(b, url, startBanks(b, binary, bankProcesses, func(int) []string { return []string{"-database", url} }))
+	apis, _ := startBanks(b, binary, bankProcesses, func(int) []string { return []string{"-database", url} })
+	statement := connectBank(b, url, apis)
 	banks := []*testBank{startHoldfast(b, binary, "-api", "-state").opened(accounts), statement.opened(accounts)}
 	names := []string{"Holdfast", "one-statement"}
 	if len(all) > 1 {

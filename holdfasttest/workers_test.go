@@ -88,6 +88,7 @@ func TestFanOutDoesNotBlockEntity(t *testing.T) {
 		return 21, nil
 	})
 	groups := sharding.NewType[Group]("group")
+	groups.Handoff = sharding.HandoffTransfer
 	join := sharding.Handle(groups, "join", func(g *Group, id string) (int, error) {
 		g.Devices = append(g.Devices, id)
 		return len(g.Devices), nil

@@ -3,6 +3,7 @@ package sharding
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"reflect"
 
 	"github.com/holdfast-go/holdfast/internal/encoding/codec"
@@ -76,4 +77,24 @@ func skippedField(typ reflect.Type, seen map[reflect.Type]bool) string {
 		}
 	}
 	return ""
+}
+
+// keepsStateBehind reports whether a moving entity must not take its state along, because it has called Lifetime. The
+// state may depend on work that ends with that context, such as a flag that records a subscription.
+func (e *entity) keepsStateBehind() bool {
+	h, region := e.host, e.host.slot.region
+	if !region.def.transfersByDefault || !e.hasExtras {
+		return false
+	}
+
+	h.slot.mu.Lock()
+	x := h.extras[e]
+	stays := x != nil && x.lifetime != nil && h.prepareTransfer()
+	h.slot.unlock()
+
+	if stays && !region.warnedOfLifetime.Swap(true) {
+		region.regions.cfg.Logger.Warn("a move has reset an entity that uses Lifetime: set the type's Handoff to choose whether its state moves",
+			slog.String("entity_type", region.def.Name), slog.String("entity_id", e.id))
+	}
+	return stays
 }

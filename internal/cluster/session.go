@@ -123,6 +123,10 @@ func (c *Cluster) askRenewal(ctx context.Context, in *instance, e protocol.Ask) 
 		ID: c.self.ID, Generation: in.generation, Applied: c.replica.Index(), RaftIndex: in.raft.LastIndex(), Unreachable: c.Unreachable(),
 		Load: c.load.Swap(nil), Reads: tableFormat, Lease: c.leaseDuration(), Lossy: c.cfg.agreesToLossy(), MoveTimeout: c.cfg.MoveTimeout,
 	}
+	if c.cfg.MoveExtension != nil {
+		req.MoveTimeout += c.cfg.MoveExtension()
+	}
+
 	reply, err := c.sendRenewal(ctx, in, e.To, req)
 	if err != nil {
 		c.log.DebugContext(ctx, "session renewal failed", slog.String("error", err.Error()))

@@ -50,6 +50,8 @@ type Set struct {
 
 	mu      sync.Mutex
 	sources []Source
+	// rejections has the sources of the rejections that the function has received, by their code.
+	rejections map[string]*Set
 }
 
 // Method is implemented by the Invoke of a method whose entities may be erasable.
@@ -70,6 +72,34 @@ func (s *Set) AddSelf(entityType, id string, seq uint64) {
 	if s != nil && s.Nested {
 		s.add(Source{Entity, entityType, id, seq})
 	}
+}
+
+// AddRejection records that the function has received a rejection whose text may contain data of the sources. Unlike Add,
+// it ignores FromState, because a handler can return that rejection without storing it in its events.
+func (s *Set) AddRejection(code string, sources ...Source) {
+	if s == nil || len(sources) == 0 {
+		return
+	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.rejections == nil {
+		s.rejections = map[string]*Set{}
+	}
+	if s.rejections[code] == nil {
+		s.rejections[code] = new(Set)
+	}
+	s.rejections[code].add(sources...)
+}
+
+// RejectionSources returns the sources that AddRejection has recorded for a code.
+func (s *Set) RejectionSources(code string) []Source {
+	if s == nil {
+		return nil
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.rejections[code].Sources()
 }
 
 func (s *Set) add(sources ...Source) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/holdfast-go/holdfast/internal/node/tenantnews"
 	"github.com/holdfast-go/holdfast/internal/record/mark"
 )
 
@@ -31,5 +32,11 @@ func (n *Node) configureTenants(ctx context.Context) error {
 			tenants.Conflict = errors.Join(tenants.Conflict, checker.CheckConfig(withTenants))
 		}
 	}
+	return nil
+}
+
+// connectTenants lets the node announce tenants to the other members, and receive their announcements.
+func (n *Node) connectTenants(context.Context) error {
+	tenantnews.Connect(n.services.Tenants, n.endpoint, n.cluster.View)
 	return nil
 }

@@ -8,7 +8,6 @@ import (
 
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/bootstrap/platform"
-	"github.com/holdfast-go/holdfast/internal/platform/container"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
@@ -72,8 +71,8 @@ func TestDefaultJournalInContainer(t *testing.T) {
 
 			env.Config.Entities = []sharding.Entity{persistence.NewState[int]("account")}
 			err := f.checkDefaultJournal(t.Context(), env, opened)
-			if want := tt.warns && container.IsOnRootFileSystem(string(f.Data)); (err != nil) != want {
-				t.Errorf("with a durable type: got %v, want an error: %v", err, want)
+			if (err != nil) != tt.warns {
+				t.Errorf("with a durable type: got %v, want an error: %v", err, tt.warns)
 			}
 		})
 	}

@@ -81,7 +81,7 @@ func TestSettingsReachNode(t *testing.T) {
 		{"Timing.StableAfter", time.Minute, "--profile=fast", fast.StableAfter},
 		{"Timing.LostAfter", time.Minute, "--profile=fast", fast.LostAfter},
 		{"Timing.HintBackoff", time.Second, "--profile=fast", fast.HintBackoff},
-		{"Timing.Lease", time.Hour, "--profile=fast", fast.Lease},
+		{"Timing.Lease", time.Hour, "--profile=fast", time.Minute},
 		{"Timing.Patience", time.Hour, "--patience=0s", time.Duration(0)},
 		{"SplitBrain.Strategy", sbr.KeepOldest{Strict: true}, "--split-brain=down-all", sbr.DownAll{}},
 		{"SplitBrain.MaxVoters", 9, "--max-voters=0", 0},
@@ -159,6 +159,18 @@ func TestLeaseFollowsStoreLostAfter(t *testing.T) {
 	}
 }
 
+func TestLeaseOfTimingFunctions(t *testing.T) {
+	slowtest.Skip(t)
+
+	for _, timing := range []cluster.Timing{cluster.DefaultTiming(), cluster.FastTiming()} {
+		p := shop()
+		p.Config.Timing, p.Config.StoreLostAfter = timing, 3*time.Minute
+		if _, log := readEffectiveConfig(t, p, ""); timing.Validate() != nil || !strings.Contains(log, `"lease":"3m0s"`) {
+			t.Errorf("%+v: got %v and the log %s, want a lease of 3 minutes", timing, timing.Validate(), log)
+		}
+	}
+}
+
 func TestStoreLostAfterFlag(t *testing.T) {
 	slowtest.Skip(t)
 
@@ -182,30 +194,6 @@ func TestStoreLostAfterFlag(t *testing.T) {
 		p.Config.StoreLostAfter, p.Config.Timing.Lease = tt.lostAfter, tt.lease
 		if cfg, log := readEffectiveConfig(t, p, tt.flags); cfg.StoreLostAfter != tt.want || !strings.Contains(log, `"lease":"`+tt.wantLease+`"`) {
 			t.Errorf("%+v: got %v and the log %s", tt, cfg.StoreLostAfter, log)
-		}
-	}
-}
-
-func TestParameterWithoutStrategy(t *testing.T) {
-	slowtest.Skip(t)
-
-	for _, tt := range []struct {
-		own   sbr.Strategy
-		flags string
-		warns bool
-	}{
-		{sbr.KeepOldest{}, "", true},
-		{sbr.KeepOldest{}, "--split-brain=keep-majority", false},
-		{sbr.KeepMajority{}, "", false},
-		{nil, "", false},
-	} {
-		p := shop()
-		p.Config.SplitBrain.Strategy = tt.own
-
-		cfg, log := readEffectiveConfig(t, p, "--roles=core --split-brain-param=role=core "+tt.flags)
-		warned := strings.Contains(log, "replaces the program's strategy")
-		if got := cfg.SplitBrain.Strategy; got != (sbr.KeepMajority{Role: "core"}) || warned != tt.warns {
-			t.Errorf("%+v: got %#v and a warning: %v", tt, got, warned)
 		}
 	}
 }

@@ -321,3 +321,22 @@ func TestQuotedVariables(t *testing.T) {
 		t.Errorf("got the stop timeout %v, %v; want 2m", stop.Known, err)
 	}
 }
+
+func TestParameterWithoutStrategy(t *testing.T) {
+	for _, tt := range []struct {
+		own   sbr.Strategy
+		flags string
+		fails bool
+	}{
+		{sbr.KeepOldest{}, "", true},
+		{sbr.KeepOldest{}, "--split-brain=keep-majority", false},
+		{sbr.KeepMajority{}, "", false},
+		{nil, "", false},
+	} {
+		p := Program{Config: holdfast.Config{Cluster: "shop", SplitBrain: holdfast.SplitBrain{Strategy: tt.own}}}
+		cfg, err := configured(t, p, "--roles=core --split-brain-param=role=core "+tt.flags)
+		if (err != nil) != tt.fails || (err == nil && cfg.SplitBrain.Strategy != sbr.KeepMajority{Role: "core"}) {
+			t.Errorf("%+v: got %#v, %v", tt, cfg.SplitBrain.Strategy, err)
+		}
+	}
+}

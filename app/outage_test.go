@@ -24,19 +24,17 @@ func TestOwnStoreLostAfterFlagTakesPrecedence(t *testing.T) {
 	}
 }
 
-// Programs may read these variables themselves, so only an invalid flag is an error.
 func TestInvalidStoreLostAfter(t *testing.T) {
+	const want = "(HOLDFAST_STORE_LOST_AFTER) must be"
 	p := Program{Name: "shop", Config: holdfast.Config{Cluster: "shop", StoreLostAfter: time.Hour}}
 	for _, value := range []string{"180", "0s", "1ms"} {
-		if _, err := configured(t, p, "--store-lost-after="+value); err == nil || !strings.Contains(err.Error(), "--store-lost-after must be") {
+		if _, err := configured(t, p, "--store-lost-after="+value); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("the flag with %s: got %v, want an error", value, err)
 		}
 	}
 
-	for _, name := range []string{storeLostAfterEnv + "_S", storeLostAfterEnv} {
-		t.Setenv(name, "180")
-		if got, err := configured(t, p, ""); err != nil || got.StoreLostAfter != time.Hour {
-			t.Errorf("%s: got %v, %v; want the program's value", name, got.StoreLostAfter, err)
-		}
+	t.Setenv("HOLDFAST_STORE_LOST_AFTER", "180")
+	if _, err := configured(t, p, ""); err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("the variable: got %v, want an error", err)
 	}
 }

@@ -232,6 +232,10 @@ func normalizeVariables(settings []setting) error {
 			errs = append(errs, os.Unsetenv(s.env))
 			continue
 		}
+		if textfile.IsReference(tidy) {
+			errs = append(errs, fmt.Errorf("%s %w", s.env, textfile.ErrReference))
+			continue
+		}
 		if tidy != text {
 			errs = append(errs, os.Setenv(s.env, tidy))
 		}

@@ -17,6 +17,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/holdfast-go/holdfast/internal/input/textfile"
 )
 
 const (
@@ -58,6 +60,9 @@ func New(secrets ...string) (*Signer, error) {
 	}
 	s := &Signer{}
 	for i, secret := range secrets {
+		if textfile.IsReference(secret) {
+			return nil, fmt.Errorf("secret %d for tokens %w", i+1, textfile.ErrReference)
+		}
 		if len(secret) < MinSecret {
 			return nil, fmt.Errorf("secret %d for tokens has %d bytes: give at least %d random ones, as of 'openssl rand -hex 32'", i+1, len(secret), MinSecret)
 		}

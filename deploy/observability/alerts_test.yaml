@@ -219,6 +219,7 @@ tests:
       - {series: 'holdfast_asks_total{job="bank", instance="a", holdfast_entity_type="account", holdfast_outcome="timeout"}', values: '_x8 2000x52'}
       - {series: 'holdfast_asks_total{job="bank", instance="a", holdfast_entity_type="cart", holdfast_outcome="ok"}', values: '0+900x60'}
       - {series: 'holdfast_asks_total{job="bank", instance="a", holdfast_entity_type="cart", holdfast_outcome="rejected"}', values: '0+900x60'}
+      - {series: 'holdfast_asks_total{job="bank", instance="a", holdfast_entity_type="cart", holdfast_outcome="malformed"}', values: '0+900x60'}
     alert_rule_test:
       - {alertname: HoldfastAsksFail, eval_time: 3m, exp_alerts: []}
       - alertname: HoldfastAsksFail
@@ -227,7 +228,7 @@ tests:
           - exp_labels: {job: bank, holdfast_entity_type: account, severity: page}
             exp_annotations:
               summary: 10% of the asks of account fail
-              description: The outcome label shows the kind of failure. Rejections by entities are not counted.
+              description: The outcome label shows the kind of failure. Rejections and invalid calls are not counted.
       - {alertname: HoldfastAsksFail, eval_time: 10m, exp_alerts: []}
 
   - name: two of a hundred asks of accounts are slow

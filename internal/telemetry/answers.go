@@ -15,8 +15,8 @@ type answers struct {
 	}
 }
 
-// add counts a response. It counts as failed if its status indicates a faulty request or server.
-// Rejections for missing permissions, conflicts or overload do not.
+// add counts a response. It counts as failed if its status indicates a faulty server. A business rule
+// or a client's mistake must not count, because any client could then raise an alert. Overload has its own problems.
 func (a *answers) add(now time.Time, status int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -26,18 +26,14 @@ func (a *answers) add(now time.Time, status int) {
 		slot.second, slot.all, slot.failed = second, 0, 0
 	}
 	slot.all++
-	switch status {
-	case http.StatusBadRequest, http.StatusNotFound, http.StatusMethodNotAllowed, http.StatusUnsupportedMediaType, http.StatusUnprocessableEntity,
-		http.StatusInternalServerError, http.StatusNotImplemented:
+	if status == http.StatusInternalServerError || status == http.StatusNotImplemented {
 		slot.failed++
 	}
 }
 
 // Answers returns the number of HTTP responses that the [HTTP] middleware has seen in the
 // last ten seconds, and how many of them were failures. The node uses these numbers to
-// detect a faulty release of the program. A failure is therefore a response with a
-// status that such a release would typically return: 400, 404, 405, 415, 422, 500 or
-// 501.
+// detect a faulty release of the program. A failure is a response with status 500 or 501.
 func (m *Metrics) Answers() (all, failed int) {
 	if m == nil {
 		return 0, 0

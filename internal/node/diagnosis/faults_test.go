@@ -361,3 +361,58 @@ func TestReadyButFailingReleaseIsReported(t *testing.T) {
 		over(c, 0, problems.RequestsFail, time.Minute)
 	})
 }
+
+func TestRejectedRequestsAreNoProblem(t *testing.T) {
+	slowtest.Skip(t)
+	t.Parallel()
+	var status atomic.Int64
+	handler := func(*holdfast.Node) http.Handler {
+		return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(int(status.Load())) })
+	}
+	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 1, Entities: []sharding.Entity{accounts}, Handler: handler}, func(c *holdfasttest.Cluster) {
+		for _, code := range []int64{http.StatusBadRequest, http.StatusNotFound, http.StatusUnprocessableEntity} {
+			status.Store(code)
+			for range 60 {
+				req, err := http.NewRequestWithContext(c.Context(), http.MethodGet, "http://bank/", nil)
+				if err != nil {
+					c.Fatal(err)
+				}
+				resp, err := c.Client().Do(req)
+				if err != nil {
+					c.Fatal(err)
+				}
+				_ = resp.Body.Close()
+				pause(100 * time.Millisecond)
+			}
+		}
+		if report := c.Node(0).Problems(c.Context()); len(report.Problems)+len(report.Past) > 0 {
+			c.Errorf("got %+v, want no problem", report.List)
+		}
+	})
+}
+
+// Shards without an owner are reported even if no call waits for them.
+func TestMissingRoleIsReported(t *testing.T) {
+	slowtest.Skip(t)
+	t.Parallel()
+	jobs := sharding.NewType[int]("job")
+	jobs.Role, jobs.Shards = "worker", 4
+	sharding.Query(jobs, "get", func(n, _ int) (int, error) { return n, nil })
+
+	var role atomic.Pointer[string]
+	role.Store(new("worker"))
+	configure := func(_ int, cfg *holdfast.Config) { cfg.Roles = []string{*role.Load()} }
+	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Entities: []sharding.Entity{jobs}, Configure: configure}, func(c *holdfasttest.Cluster) {
+		role.Store(new("misspelled"))
+		for i := range 3 {
+			c.Replace(i)
+		}
+		if p := named(c, 0, problems.CallsWaiting); !strings.Contains(p.What, "shards of type job have no owner") {
+			c.Errorf("got %q, want the type without owners", p.What)
+		}
+
+		role.Store(new("worker"))
+		c.Replace(1)
+		over(c, 0, problems.CallsWaiting, time.Minute)
+	})
+}

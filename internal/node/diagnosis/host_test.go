@@ -187,7 +187,7 @@ func TestDeathReportIncludesOutcome(t *testing.T) {
 		}
 
 		time.Sleep(2 * settled)
-		if got := d.findProblems(time.Now(), 2); len(got) != 1 || got[0].Level != problems.Outage || got[0].What != "node-2 died, and 1 of its 2 shards have no owner yet" {
+		if got := d.findProblems(time.Now(), 2); len(got) != 1 || got[0].Level != problems.Outage || got[0].What != "node-2 died, and left 1 of its 2 shards without an owner" {
 			t.Errorf("got %+v, want an outage", got)
 		}
 		d.applyChanges(time.Now(), nil, []placement.Change{shard(0, "node-3.c")})

@@ -2,8 +2,6 @@ package workflow_test
 
 import (
 	"context"
-	"log/slog"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -161,18 +159,24 @@ func TestRemovedTypeIsReported(t *testing.T) {
 	sleep := func(ctx context.Context, w *workflow.Run, d time.Duration) (int, error) { return 0, w.Sleep(ctx, d) }
 	stranded, drained, kept := newType("stranded", sleep), newType("drained", sleep), sharding.NewType[int]("kept")
 	sharding.Handle(kept, "get", func(n *int, _ int) (int, error) { return *n, nil })
-	var log strings.Builder
-	logger := slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))
-	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 1, Entities: []sharding.Entity{stranded, drained}, Logger: logger}, func(c *holdfasttest.Cluster) {
+	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 1, Entities: []sharding.Entity{stranded, drained}}, func(c *holdfasttest.Cluster) {
 		if err := stranded.Start(c.Context(), c, "1", time.Hour); err != nil {
 			c.Fatal(err)
 		}
 		if _, err := drained.Run(c.Context(), c, "1", 0); err != nil {
 			c.Fatal(err)
 		}
+
 		c.Replace(0, kept)
+		pause(c.Context(), 2*time.Minute)
+		if got := c.Node(0).Problems(c.Context()).Problems; len(got) != 1 || got[0].Kind != "workflow-blocked" || got[0].About != "stranded" {
+			c.Errorf("got %+v, want one problem about the type with unfinished workflows", got)
+		}
+
+		c.Replace(0, kept, stranded)
+		pause(c.Context(), 2*time.Minute)
+		if got := c.Node(0).Problems(c.Context()).Problems; len(got) > 0 {
+			c.Errorf("with the type again: got %+v, want no problem", got)
+		}
 	})
-	if got := log.String(); strings.Count(got, "has unfinished workflows") != 1 || !strings.Contains(got, "entity_type=stranded") {
-		t.Errorf("got the log %q, want one warning about the type with unfinished workflows", got)
-	}
 }

@@ -3,40 +3,35 @@ package storewatch
 import (
 	"context"
 	"encoding/json"
-	"log/slog"
+	"errors"
 
 	"github.com/holdfast-go/holdfast/internal/record"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
-// WarnIfStranded warns about each type of the cluster that has unfinished workflows and is not in types.
-// It is only a warning, because other nodes may still have the type.
-func (s *Store) WarnIfStranded(ctx context.Context, types map[string]int) {
+// FindStranded returns the cluster's types that have unfinished workflows, except those for which isKnown returns true.
+func (s *Store) FindStranded(ctx context.Context, isKnown func(entityType string) bool) (types []string, err error) {
 	h, ok := journal.As[journal.Holder](s.Journal)
 	if !ok {
-		return
+		return nil, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, s.cfg.Timeout)
-	defer cancel()
-
-	const failed = "cannot check for unfinished workflows of removed types"
 	rows, err := journal.ListRows(ctx, h)
 	if err != nil {
-		s.cfg.Logger.DebugContext(ctx, failed, slog.String("error", err.Error()))
+		return nil, err
 	}
 
 	for _, row := range rows {
 		name, ok := journal.OwnedType(row)
-		if _, known := types[name]; !ok || known {
+		if !ok || isKnown(name) {
 			continue
 		}
-		if id, err := s.findUnfinished(ctx, h, name); err != nil {
-			s.cfg.Logger.WarnContext(ctx, failed, slog.String("entity_type", name), slog.String("error", err.Error()))
-		} else if id != "" {
-			s.cfg.Logger.WarnContext(ctx, "a workflow type that is not in this program has unfinished workflows, which run only while some node has the type: keep it until they have finished, or set Formerly if it was renamed",
-				slog.String("entity_type", name), slog.String("entity_id", id))
+		id, findErr := s.findUnfinished(ctx, h, name)
+		err = errors.Join(err, findErr)
+		if id != "" {
+			types = append(types, name)
 		}
 	}
+	return types, err
 }
 
 // findUnfinished returns the ID of an unfinished workflow of a type, or "" if there is none. Every such

@@ -59,9 +59,17 @@ func (f *failure) readError() error { return unavailableError(f.err) }
 // run; the writer then recognises its own item. For a ctx from bulk.Patient, throttling and timeouts extend
 // the patience.
 func call[I, O any](ctx context.Context, s *Store, action string, in I, send func(context.Context, I, ...func(*sdk.Options)) (O, error)) (O, *failure) {
+	units := bulk.MeterOf(ctx)
+	if units != nil {
+		requestUnits(in)
+	}
+
 	for began, maybeRan := time.Now(), false; ; {
 		out, f := callWithTimeout(ctx, s, action, in, send)
 		if f == nil {
+			if units != nil {
+				*units += consumedUnits(out)
+			}
 			return out, nil
 		}
 		f.maybeRan = f.maybeRan || maybeRan

@@ -108,7 +108,8 @@
 //     may be damaged, unknown or of a newer version, or make Apply panic. The error identifies
 //     the entity and the event, and has the code Unreadable, which is not retried.
 //  8. A state from the previous owner (sharding.HandoffTransfer) is used only if its last event
-//     is also the last one in the journal. Otherwise the entity is loaded.
+//     is also the last one in the journal, and an event-sourced one only if the same executable has
+//     verified it. Otherwise the entity is loaded.
 //  9. A reminder takes effect once, and never early by its node's clock. Its function is retried until
 //     its events are stored. It also fires after a failover, even if nothing calls the entity.
 //  10. A snapshot that the program would encode differently is ignored, and the events are replayed. A
@@ -149,6 +150,7 @@ package persistence
 //	earlierRun           run of a handler        earlierRun.mu                         dedup.go
 //	recentHashes         assignment of a shard   recentHashes.mu                       dedup.go
 //	replay               long load               its goroutine; replays.mu to find it  replays.go
+//	verifier             entity type on a node   verifier.mu                           snapshot_verifier.go
 //	retentionPauses      entity type on a node   retentionPauses.mu                    deletion.go
 //	scanner              entity type on a node   its goroutine; indexing for the cache reminder_scan.go
 //	shardlog.Fence       assignment of a shard   Fence.mu                              internal/shardlog
@@ -172,6 +174,7 @@ package persistence
 //	declaring types      type.go, kind.go, state.go, events.go, bind.go       type, state, bind
 //	running a command    entity.go, change.go, write.go, outcome.go, done.go  persistence, failure, late, done
 //	loading              load*.go, snapshot.go, replays.go, create.go         load_check, replays, create, damage
+//	verifying snapshots  snapshot_trust.go, snapshot_verifier.go              internal/nodetest/updates
 //	batches, effects     batch*.go, effects.go                                batch*, effects*
 //	rejections           baseline.go                                          baseline
 //	deduplication        dedup*.go, record.go, void.go                        repeat, dedup_nested, record, void

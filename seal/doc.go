@@ -39,7 +39,7 @@
 // days. Backups of other stores can be kept indefinitely. Anyone who can read both the key store
 // and a store with sealed values can read all of those values.
 //
-// A sealed value has no version, so [Open] reads a renamed field as zero. Keep the JSON
+// A sealed value has no version, so [Open] fails for a renamed field. Keep the JSON
 // names of the fields in sealed types.
 //
 // Entities cannot search, sort or validate sealed values, and views store them

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -333,5 +334,21 @@ func TestEraseDuringLoad(t *testing.T) {
 	_, _ = seal.Open[string](t.Context(), keys, sealed) // concurrent with Erase, so it may succeed
 	if got, err := seal.Open[string](t.Context(), keys, sealed); !errors.Is(err, seal.ErrErased) {
 		t.Errorf("got %q, %v; want ErrErased", got, err)
+	}
+}
+
+func TestOpenWithChangedType(t *testing.T) {
+	ctx, keys := t.Context(), seal.New(seal.InJournal(memory.New()), seal.Config{})
+	sealed := must[seal.Sealed](t)(seal.Seal(ctx, keys, "customer-17", struct{ Name, Mail string }{"Eve", address}))
+
+	got, err := seal.Open[struct{ Name, Email string }](ctx, keys, sealed)
+	if !errors.Is(err, seal.ErrUnreadable) || got.Name != "" || strings.Contains(err.Error(), address) {
+		t.Errorf("renamed field: got %+v, %v; want ErrUnreadable without the value", got, err)
+	}
+	if _, err := seal.Open[struct{ Name, Mail, Phone string }](ctx, keys, sealed); err != nil {
+		t.Errorf("added field: %v", err)
+	}
+	if _, err := seal.Open[struct{ Name string }](ctx, keys, sealed); err != nil {
+		t.Errorf("removed field: %v", err)
 	}
 }

@@ -110,8 +110,8 @@
 //     if each attempt sends the same commands. A reaction does not handle its history again after a
 //     restore, a copy or an admin operation.
 //  9. An event that a reaction has finished is not handled again after a graceful stop or a copy. Renew
-//     never deletes an unfinished event. An event with a new field waits for the release
-//     that has added it.
+//     never deletes an unfinished event. Views and reactions wait at an event with a set field
+//     that the program does not know, unless the store lists that field as removed.
 package projection
 
 // Tests for the statements in the package comment:

@@ -183,7 +183,7 @@ func TestReactionWithUnknownField(t *testing.T) {
 				if name == "update" {
 					c.Replace(1, last...)
 				} else {
-					want = [2]int{early, len(ids) - early}
+					want = [2]int{early, 0}
 					c.Replace(0, last...)
 				}
 

@@ -2,10 +2,8 @@ package projection
 
 import (
 	"context"
-	"reflect"
 	"time"
 
-	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
@@ -30,7 +28,7 @@ type config struct {
 	HandleAll                                             func(ctx context.Context, tx any, events []event) error
 
 	// decoder returns the function that decodes the source's events.
-	decoder func(journal.Streams) func(context.Context, journal.Recorded) (any, error)
+	decoder func(journal.Streams) decoder
 	// releaseSlow is set if slow handlers stop counting toward Parallel.
 	releaseSlow bool
 	// single is set if one process replaces the default number.
@@ -91,10 +89,10 @@ func eraseConfig[E, Tx any](c Config[E, Tx]) *config {
 	return e
 }
 
-func eraseSource[E any](source Source[E]) func(journal.Streams) func(context.Context, journal.Recorded) (any, error) {
-	return func(store journal.Streams) func(context.Context, journal.Recorded) (any, error) {
-		decode := decoderOf(source, store)
-		return func(ctx context.Context, rec journal.Recorded) (any, error) { return decode(ctx, rec) }
+func eraseSource[E any](source Source[E]) func(journal.Streams) decoder {
+	return func(store journal.Streams) decoder {
+		decode := source.Decoder()
+		return decoderOf(source, store, func(rec journal.Recorded) (any, error) { return decode(rec) })
 	}
 }
 
@@ -146,21 +144,4 @@ func typedEnvelope[E any](e event) Envelope[E] {
 func typed[T any](v any) T {
 	t, _ := v.(T)
 	return t
-}
-
-// checkedSource is implemented by persistence.Type.
-type checkedSource[E any] interface {
-	CheckedDecoder(store journal.Streams) func(context.Context, journal.Recorded) (E, error)
-}
-
-// decoderOf returns the decoder of a source, preferring one that detects renamed fields.
-func decoderOf[E any](source Source[E], store journal.Streams) func(context.Context, journal.Recorded) (E, error) {
-	// A type that embeds a persistence.Type may override Decoder.
-	typ := reflect.TypeOf(source)
-	direct := typ.Kind() == reflect.Pointer && typ.Elem().PkgPath() == reflect.TypeFor[persistence.Settings]().PkgPath()
-	if s, ok := source.(checkedSource[E]); ok && direct {
-		return s.CheckedDecoder(store)
-	}
-	decode := source.Decoder()
-	return func(_ context.Context, rec journal.Recorded) (E, error) { return decode(rec) }
 }

@@ -86,6 +86,12 @@ func (cs Confirmed) fields(value string) (lost, gained []string) {
 	return lost, gained
 }
 
+// Lost returns the fields of a value that the changes remove.
+func (cs Confirmed) Lost(value string) []string {
+	lost, _ := cs.fields(value)
+	return lost
+}
+
 // Includes reports whether all fields of a change are confirmed.
 func (cs Confirmed) Includes(c Change) bool {
 	lost, gained := cs.fields(c.Value)

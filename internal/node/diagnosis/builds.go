@@ -28,7 +28,7 @@ func (w *Watch) checkBuilds(_ context.Context, now time.Time) (found []problems.
 		}
 		if now.Sub(s.Mismatch) < mismatchReportedFor {
 			found = append(found, problems.New(problems.SnapshotsDiffer, s.Type,
-				"this release computes other states of type %s than an earlier one", s.Type))
+				"%s computes other states of type %s than the snapshots of an earlier release", w.self, s.Type))
 		}
 	}
 	return found

@@ -160,7 +160,7 @@ func TestReactionReplacedByOneForAnotherType(t *testing.T) {
 	})
 }
 
-// A confirmation is needed once, and also applies to recent data, to other readers and to a rollback.
+// A confirmation is needed once, and also applies to recent data and to other readers. A rollback must confirm the new field.
 func TestConfirmedChange(t *testing.T) {
 	inWorld(t, func(w *world) {
 		old, next := firstRelease(), firstRelease()
@@ -182,7 +182,13 @@ func TestConfirmedChange(t *testing.T) {
 		w.deploy(cfg, next.use(w, 2))
 		w.deploy(next.config(), next.use(w, 3))
 		must(next.accounts.source.Load(w.Context(), w.store, "a"))
-		w.deploy(old.config(), old.use(w, 4))
+
+		cfg = old.config()
+		if got, out := w.failures(w.Context(), cfg, holdfast.CheckOptions{}); !strings.Contains(got, "payout/waiting/input.channel") {
+			w.Errorf("got the report %q, want a waiting input", out)
+		}
+		cfg.AcceptChanges = []string{"payout/input:channel=-", "account/deposited:channel=-"}
+		w.deploy(cfg, old.use(w, 4))
 	})
 }
 
@@ -207,6 +213,13 @@ func (s withoutRecords) ReadClaim(ctx context.Context, name string) (journal.Cla
 		return journal.Claim{}, nil
 	}
 	return s.Journal.ReadClaim(ctx, name)
+}
+
+func (s withoutRecords) SwapClaim(ctx context.Context, name string, version uint64, c journal.Claim) (journal.Claim, bool, error) {
+	if shapes.IsRow(name) {
+		return c, true, nil
+	}
+	return s.Journal.SwapClaim(ctx, name, version, c)
 }
 
 // flakyRecords is a store whose first reads of the recorded fields fail.
@@ -251,7 +264,6 @@ func TestRenameWithoutRecord(t *testing.T) {
 			w.deploy(release(old.Entity), func(ctx context.Context, n *holdfast.Node) { must(old.add.Ask(ctx, n, id, 100)) })
 		}
 
-		w.wantLog("cannot record the fields")
 		for range 2 {
 			w.deploy(release(next.Entity), func(ctx context.Context, n *holdfast.Node) {
 				must(next.add.Ask(ctx, n, "dormant", 1))

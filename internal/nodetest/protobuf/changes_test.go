@@ -3,6 +3,7 @@ package protobuf_test
 import (
 	"context"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -86,7 +87,10 @@ func TestSchemaChanges(t *testing.T) {
 }
 
 func deployRelease(t *testing.T, from, to release, sent proto.Message, want outcome) {
-	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 2, Entities: from.entities}, func(c *holdfasttest.Cluster) {
+	// A workflow waits at an unknown field of its input, unless that is confirmed.
+	var accepted []string
+	configure := func(_ int, c *holdfast.Config) { c.AcceptChanges = accepted }
+	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 2, Entities: from.entities, Configure: configure}, func(c *holdfasttest.Cluster) {
 		from.send(c, sent)
 		time.Sleep(time.Second)
 
@@ -97,6 +101,13 @@ func deployRelease(t *testing.T, from, to release, sent proto.Message, want outc
 		// A snapshot with an ignored field may also be reported, because that field would become stale.
 		if want.ignored == "" && strings.Contains(report, "FAIL snapshots/") != slices.Contains(want.wrong, inSnapshot) {
 			c.Errorf("got the report %q, want a failure if and only if the snapshot is wrong", report)
+		}
+
+		for _, command := range regexp.MustCompile(`confirm STORE (\S+)`).FindAllStringSubmatch(report, -1) {
+			accepted = append(accepted, command[1])
+		}
+		if waits := len(accepted) > 0; waits != (want.ignored == "Order.6") {
+			c.Errorf("got the report %q, want waiting workflows if and only if a field is unknown", report)
 		}
 
 		c.Replace(0, to.entities...)

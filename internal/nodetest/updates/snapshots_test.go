@@ -11,7 +11,9 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
+	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/holdfasttest"
+	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/problems"
 	"github.com/holdfast-go/holdfast/sharding"
@@ -66,7 +68,6 @@ func (m *meters) want(c *holdfasttest.Cluster, id string, total int) {
 	}
 }
 
-// The fault affects one entity in many, so a sample would miss it.
 func TestRollbackDiscardsSnapshots(t *testing.T) {
 	good, faulty, hotfix := newMeters(0), newMeters(100), newMeters(0)
 	for _, handoff := range []sharding.Handoff{sharding.HandoffBuffer, sharding.HandoffTransfer} {
@@ -141,54 +142,124 @@ func TestChangedApplyIsFoundAndReported(t *testing.T) {
 		}
 
 		deploy(c, later.Type)
-		later.want(c, "29", 5)
+		later.want(c, "0", 5)
 		if reports(c, problems.SnapshotsDiffer) {
-			c.Error("the next build still reports the mismatch")
+			c.Error("the next build reports a mismatch for an entity that has been corrected")
 		}
+		later.want(c, "29", 5)
 	})
 }
 
-// An entity that was loaded from a wrong snapshot is corrected once a later sample shows the mismatch.
-func TestMismatchReloadsEntities(t *testing.T) {
+// grow stores the given number of empty readings, which must be a multiple of 100.
+func (m *meters) grow(c *holdfasttest.Cluster, id string, events int) {
+	c.Helper()
+	for range events / 100 {
+		ask(c, 0, m.add, id, make([]int, 100))
+	}
+}
+
+func runAlone(t *testing.T, first *meters, f func(c *holdfasttest.Cluster)) {
+	t.Helper()
+	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 1, Entities: []sharding.Entity{first.Type}}, f)
+}
+
+// A revert is a new executable. It corrects the only affected entity before its first reply.
+func TestRevertCorrectsShortHistory(t *testing.T) {
 	faulty, fixed := newMeters(100), newMeters(0)
-	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 1, Entities: []sharding.Entity{faulty.Type}}, func(c *holdfasttest.Cluster) {
-		faulty.fill(c, "small", 1)
+	runAlone(t, faulty, func(c *holdfasttest.Cluster) {
 		for i := range 40 {
-			faulty.fill(c, fmt.Sprint(i), 100)
+			faulty.fill(c, fmt.Sprint(i), 1)
 		}
+		faulty.fill(c, "large", 100)
 
 		c.Replace(0, fixed.Type)
-		fixed.want(c, "small", 5)
 		for i := range 40 {
-			ask(c, 0, fixed.total, fmt.Sprint(i), struct{}{})
+			fixed.want(c, fmt.Sprint(i), 5)
 		}
-		time.Sleep(time.Second)
-		for i := range 40 {
-			fixed.want(c, fmt.Sprint(i), 500)
-		}
+		fixed.want(c, "large", 500)
 	})
 }
 
-// An ordinary deployment replays few events, and reports nothing.
-func TestUpdateKeepsSnapshots(t *testing.T) {
-	const entities, history = 300, 50
-	first, next := newMeters(0), newMeters(0)
-	run(t, first.Type, func(c *holdfasttest.Cluster) {
-		for i := range entities {
-			ask(c, 0, first.add, fmt.Sprint(i), make([]int, history))
+// A long history is verified in the background, even if that outlasts its entity. A mismatch also corrects the other entities.
+func TestRevertCorrectsLongHistories(t *testing.T) {
+	faulty, fixed := newMeters(100), newMeters(0)
+	fixed.PassivateAfter = time.Second
+	runAlone(t, faulty, func(c *holdfasttest.Cluster) {
+		for id, events := range map[string]int{"right": 20_000, "wrong": 20_000, "unused": 2000} {
+			faulty.grow(c, id, events)
 		}
+		faulty.fill(c, "wrong", 100)
+		faulty.fill(c, "unused", 100)
 
-		deploy(c, next.Type)
-		next.applied.Store(0)
-		for i := range entities {
-			next.want(c, fmt.Sprint(i), 0)
-		}
+		c.Replace(0, fixed.Type)
+		fixed.want(c, "right", 0)
 		if reports(c, problems.SnapshotsDiffer) {
 			c.Error("a mismatch is reported")
 		}
-		if replays := next.applied.Load() / history; replays == 0 || replays > entities/25 {
-			c.Errorf("%d of %d histories were replayed, want a small sample", replays, entities)
+		fixed.want(c, "right", 0)
+		time.Sleep(time.Minute)
+		if got := fixed.applied.Load(); got != 20_000 {
+			c.Errorf("got %d applied events, want one replay of 20,000", got)
 		}
+
+		fixed.want(c, "wrong", 1000) // the load does not wait
+		if !reports(c, problems.SnapshotsDiffer) {
+			c.Error("the mismatch is not reported")
+		}
+		fixed.want(c, "wrong", 500)
+		fixed.want(c, "unused", 500)
+	})
+}
+
+// An ordinary deployment verifies each entity once, within the node's budget. A restart or another setting repeats nothing.
+func TestUpdateVerifiesEachEntityOnce(t *testing.T) {
+	slowtest.Skip(t)
+	const entities, history = 200, 500
+	first, next, version := newMeters(0), newMeters(0), "1"
+	cfg := holdfasttest.Config{Runs: 1, Nodes: 1, Entities: []sharding.Entity{first.Type}}
+	cfg.Configure = func(_ int, c *holdfast.Config) { c.AppVersion = version }
+
+	holdfasttest.Run(t, cfg, func(c *holdfasttest.Cluster) {
+		for i := range entities {
+			first.grow(c, fmt.Sprint(i), history)
+		}
+		readAll := func() {
+			for i := range entities {
+				next.want(c, fmt.Sprint(i), 0)
+			}
+		}
+
+		c.Replace(0, next.Type)
+		began := time.Now()
+		readAll()
+		if got, limit := next.applied.Load(), 25_000+int64(5000*time.Since(began).Seconds()); got > limit {
+			c.Errorf("the first calls have replayed %d events, want at most %d", got, limit)
+		}
+
+		time.Sleep(time.Minute)
+		for _, version = range []string{"1", "2", "1"} {
+			c.Replace(0, next.Type)
+			readAll()
+		}
+		if got := next.applied.Load(); reports(c, problems.SnapshotsDiffer) || got != entities*history {
+			c.Errorf("got %d replayed events, want %d and no mismatch", got, entities*history)
+		}
+	})
+}
+
+// The events of an unverified state are all that could correct it.
+func TestKeepEventsWaitsForVerification(t *testing.T) {
+	faulty, fixed := newMeters(100), newMeters(0)
+	fixed.KeepEvents = time.Minute
+	runAlone(t, faulty, func(c *holdfasttest.Cluster) {
+		faulty.fill(c, "a", 100)
+		faulty.grow(c, "a", 5000)
+		time.Sleep(2 * time.Minute)
+
+		c.Replace(0, fixed.Type)
+		fixed.fill(c, "a", 0)
+		time.Sleep(time.Minute)
+		fixed.want(c, "a", 500)
 	})
 }
 
@@ -216,7 +287,7 @@ func newProtobufMeters[S proto.Message](apply func(S, read) S, large func(S) int
 	return typ, persistence.Handle(typ, "add", func(_ S, n int) ([]read, error) { return []read{{n}}, nil }, large)
 }
 
-// Duration stands for an Int64Value with a second field, which counts the large readings. It is zero in the first samples.
+// Duration stands for an Int64Value with a second field, which counts the large readings.
 func TestNewProtobufFieldIsComputed(t *testing.T) {
 	first, addFirst := newProtobufMeters(func(s *wrapperspb.Int64Value, e read) *wrapperspb.Int64Value {
 		return wrapperspb.Int64(s.GetValue() + int64(e.Units))

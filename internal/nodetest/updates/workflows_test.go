@@ -80,37 +80,37 @@ func TestNewFieldOfSignal(t *testing.T) {
 	})
 }
 
-func TestNewFieldOfInputAfterRollback(t *testing.T) {
-	old, next := newCheckouts(plainOrder.price), newCheckouts(discountedOrder.price)
-	var accepted []string
-	cfg := holdfasttest.Config{Runs: 1, Nodes: 1, Entities: []sharding.Entity{old}}
-	cfg.Configure = func(_ int, c *holdfast.Config) { c.AcceptChanges = accepted }
-
-	holdfasttest.Run(t, cfg, func(c *holdfasttest.Cluster) {
+// Neither a rollback nor a hotfix lets a workflow run without a field. Its confirmation does, without a deployment.
+func TestNewFieldAfterRollback(t *testing.T) {
+	old, next, hotfix := newCheckouts(plainOrder.price), newCheckouts(discountedOrder.price), newCheckouts(plainOrder.price)
+	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 1, Entities: []sharding.Entity{old}}, func(c *holdfasttest.Cluster) {
 		ctx := c.Context()
-		accepted = nil
 		c.Replace(0, next)
-		check(c, next.Start(ctx, c, "a", discountedOrder{50, 20}))
+		check(c, next.Start(ctx, c, "input", discountedOrder{50, 20}))
+		report, passed := checkStore(c, old)
+		if passed || !strings.Contains(report, "FAIL checkout/waiting/input.Discount") {
+			c.Errorf("got the report %q, want a waiting input", report)
+		}
+
 		c.Replace(0, old)
-		check(c, workflow.Signal[plainOrder]("order").Send(ctx, c, old, "a", plainOrder{50}))
-		if got := result(c, old, "a"); got != -1 {
-			c.Fatalf("got %d, want no result without the discount", got)
+		check(c, workflow.Signal[plainOrder]("order").Send(ctx, c, old, "input", plainOrder{50}))
+		check(c, old.Start(ctx, c, "signal", plainOrder{50}))
+		time.Sleep(time.Second)
+		if _, err := old.CheckSignal(ctx, c, "signal", "order", []byte(`{"Cents":50,"Discount":20}`)); err == nil {
+			c.Error("CheckSignal accepts an unknown field")
+		}
+		check(c, workflow.Signal[discountedOrder]("order").Send(ctx, c, old, "signal", discountedOrder{50, 20}))
+
+		c.Replace(0, hotfix)
+		if a, b := result(c, hotfix, "input"), result(c, hotfix, "signal"); a != -1 || b != -1 {
+			c.Fatalf("got %d and %d, want no results without the discounts", a, b)
 		}
 
-		// Once the later release has left, a sender may have more fields than the receiver, as it always could.
-		check(c, old.Start(ctx, c, "b", plainOrder{50}))
-		check(c, workflow.Signal[discountedOrder]("order").Send(ctx, c, old, "b", discountedOrder{50, 20}))
-		if got := result(c, old, "b"); got != 100 {
-			c.Errorf("got %d, want 100", got)
-		}
-
-		status, err := old.Status(ctx, c, "a")
+		status, err := hotfix.Status(ctx, c, "signal")
 		check(c, err)
-		_, confirmation, _ := strings.Cut(status.Why, "HOLDFAST_ACCEPT_CHANGES=")
-		accepted = strings.Fields(confirmation + " missing")[:1]
-		c.Replace(0, old)
-		if got := result(c, old, "a"); got != 100 {
-			c.Errorf("with the confirmation from %q: got %d, want 100", status.Why, got)
+		confirm(c, report+status.Why)
+		if a, b := result(c, hotfix, "input"), result(c, hotfix, "signal"); a != 100 || b != 100 {
+			c.Errorf("after the confirmations: got %d and %d, want 100", a, b)
 		}
 	})
 }

@@ -160,14 +160,22 @@ func newRelease[M proto.Message](deployment int) release {
 		m, none := receiveMessage[M](sent), struct{}{}
 		isComplete := func(got M) bool { return proto.Equal(convertMessage(got, sent, proto.UnmarshalOptions{}), sent) }
 		hasKnownFields := func(got M) bool { return proto.Equal(dropUnknown(got), dropUnknown(m)) }
-		hasRunOnce := func(t *workflow.Type[M, M], id, counter string) bool {
-			ctx, cancel := context.WithTimeout(c.Context(), 2*time.Minute)
-			defer cancel()
-			got, err := t.Wait(ctx, c, id)
-			if err != nil {
-				c.Errorf("workflow %s/%s: %v", t.Name(), id, err)
+		finishesAlone := func(t *workflow.Type[M, M], id, counter string) bool {
+			wait := func() (M, error) {
+				ctx, cancel := context.WithTimeout(c.Context(), 2*time.Minute)
+				defer cancel()
+				return t.Wait(ctx, c, id)
 			}
-			return isComplete(got) && askEntity(c, count, counter, "", none) == 1
+			got, err := wait()
+			isBlocked := err != nil
+			if isBlocked && t.Retry(c.Context(), c, id) == nil {
+				got, err = wait()
+			}
+
+			if runs := askEntity(c, count, counter, "", none); err != nil || runs != 1 {
+				c.Errorf("workflow %s/%s: got %d commands, %v; want 1", t.Name(), id, runs, err)
+			}
+			return isComplete(got) && !isBlocked
 		}
 
 		// Read the states first, because a retry would refill a lost one.
@@ -178,9 +186,9 @@ func newRelease[M proto.Message](deployment int) release {
 			"in-memory state":         isComplete(askEntity(c, getWhole, "a", "", none)),
 			"in-memory Binary":        isComplete(askEntity(c, getWrapped, "a", "", none).Latest.M),
 			inStruct:                  hasKnownFields(askEntity(c, getNested, "a", "", none).Latest),
-			"workflow input":          hasRunOnce(trips, "a", "input"),
-			inStep:                    hasRunOnce(steps, "derived", "derived"),
-			"Step with a command ID":  hasRunOnce(steps, "named", "named"),
+			"workflow input":          finishesAlone(trips, "a", "input"),
+			inStep:                    finishesAlone(steps, "derived", "derived"),
+			"Step with a command ID":  finishesAlone(steps, "named", "named"),
 		}
 
 		r.send(c, sent)

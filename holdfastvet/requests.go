@@ -69,7 +69,7 @@ func (r *retryChecker) noteArguments(call *ast.CallExpr, source ast.Node) (varie
 	return varies
 }
 
-// variation returns the function that makes the value of e differ between runs, or "". callers are the functions whose
+// variation returns the function because of which the value of e differs between runs, or "". callers are the functions whose
 // results are being examined.
 func (r *retryChecker) variation(e ast.Expr, callers []ast.Node) (source string) {
 	ast.Inspect(e, func(n ast.Node) bool {

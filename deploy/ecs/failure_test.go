@@ -46,7 +46,7 @@ case $* in
 esac
 `
 
-// upWith runs up with a script in place of the aws command.
+// upWith runs up with a script instead of the aws command.
 func upWith(t *testing.T, aws, arguments string) (output string, err error) {
 	t.Helper()
 	dir := t.TempDir()

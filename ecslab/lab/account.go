@@ -19,7 +19,7 @@ import (
 // maxAPIRequest limits the body of a request to the APIs.
 const maxAPIRequest = 1 << 20
 
-// account is what the services of a lab share. There is more than one only in a blue/green deployment.
+// account has the resources that the services of a lab share. There is a second service only in a blue/green deployment.
 type account struct {
 	net  *vpc.VPC
 	disk *vpc.Disk // of the default store

@@ -128,7 +128,7 @@ func TestRetryKeepsReorderedCommands(t *testing.T) {
 	})
 }
 
-// The first command is still running when its sender has given up and runs again.
+// The first command is still running when its sender has stopped waiting and runs again.
 func TestChangedRequestAfterTimeout(t *testing.T) {
 	slowtest.Skip(t)
 	b, meters := newBank(), counter("meter")

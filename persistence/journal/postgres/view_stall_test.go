@@ -86,7 +86,7 @@ func TestViewSharesTransactionsAfterStall(t *testing.T) {
 	}
 }
 
-// The server ends a handler's statement even if no request to cancel it arrives, as behind RDS Proxy.
+// The server cancels a handler's statement even if no request to cancel it arrives, as behind RDS Proxy.
 func TestServerLimitsStatementOfView(t *testing.T) {
 	slowtest.Skip(t)
 	_, url := newDatabase(t)

@@ -3,6 +3,7 @@ package once_test
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -193,4 +194,63 @@ func TestPolledHandlerWithQuery(t *testing.T) {
 			return err
 		}, b.has("a", 1))
 	})
+}
+
+// A crash does not let a run store anything, so the intent of its first command must have been stored before.
+func TestChangedRequestAfterCrash(t *testing.T) {
+	inPlaces(t, retried, func(t *testing.T, p place) {
+		b := newBank()
+		var cluster *holdfasttest.Cluster
+		p.with(t, b.entities, func(ctx context.Context, x *run) error {
+			n := int(b.runs.Add(1))
+			err := b.pay(ctx, x, "a", n)
+			if n == 1 {
+				cluster.Kill(0)
+			}
+			return err
+		}, func(c *holdfasttest.Cluster, invoke func()) {
+			cluster = c
+			invoke()
+			time.Sleep(2 * time.Minute)
+			b.has("a", 1)(c)
+		})
+		if b.runs.Load() < 2 {
+			t.Errorf("got %d runs, want a retry", b.runs.Load())
+		}
+	})
+}
+
+// Replies are replayed if they have led to a change, but not if they have led only to rejections.
+func TestQueryAfterRejection(t *testing.T) {
+	for name, tt := range map[string]struct {
+		pays bool
+		want []int
+	}{
+		"only rejections": {false, []int{0, 1, 2}},
+		"after a change":  {true, []int{0, 0, 0}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inPlaces(t, retried, func(t *testing.T, p place) {
+				b := newBank()
+				var seen []int
+				p.complete(t, b, func(ctx context.Context, x *run) error {
+					version, err := b.balance.Ask(ctx, x.r, "version", struct{}{})
+					if seen = append(seen, version); len(seen) == len(tt.want) {
+						return err
+					}
+					if tt.pays {
+						err = errors.Join(err, b.pay(ctx, x, "a", 1))
+					}
+					if _, err := b.take.Ask(ctx, x.r, "empty", version); !errors.Is(err, errClosed) {
+						t.Errorf("got %v, want a rejection", err)
+					}
+					return errors.Join(err, errLater, b.pay(sharding.Live(ctx), x, "version", 1))
+				}, func(c *holdfasttest.Cluster) {
+					if !slices.Equal(seen, tt.want) {
+						c.Errorf("got the replies %v, want %v", seen, tt.want)
+					}
+				})
+			})
+		})
+	}
 }

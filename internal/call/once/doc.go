@@ -59,7 +59,7 @@
 // changes nothing, so a function that polls such a handler needs a live call (stalled.go).
 //
 // Any function may also fail until a query has another reply. Replay would then block it permanently, so
-// the replay of queries ends after a few failed runs.
+// the replay of queries ends after a few failed runs, or immediately if all conditional commands were rejected.
 //
 // # Concurrency
 //

@@ -373,7 +373,7 @@ func (s keptStore) Append(ctx context.Context, batch []journal.Append) []journal
 // The manual states these numbers.
 func TestRecordsOfFiring(t *testing.T) {
 	inPlaces(t, []string{"reminder"}, func(t *testing.T, p place) {
-		for live, want := range map[bool]int32{false: 3, true: 0} {
+		for live, want := range map[bool]int32{false: 4, true: 0} {
 			b, kept := newBank(), new(atomic.Int32)
 			p.config.Configure = func(_ int, c *holdfast.Config) {
 				for _, i := range []int{0, len(c.Entities) - 1} { // the receiver and the sender

@@ -31,7 +31,7 @@ import (
 )
 
 // pool starts a pgbouncer before the server and returns the URL of the database.
-func pool(t *testing.T, mode string) string {
+func pool(t *testing.T, mode string, lines ...string) string {
 	t.Helper()
 	path, err := exec.LookPath("pgbouncer")
 	if err != nil {
@@ -43,8 +43,8 @@ func pool(t *testing.T, mode string) string {
 		t.Fatal(err)
 	}
 	settings := filepath.Join(dir, "ini")
-	write(t, settings, fmt.Sprintf("[databases]\npostgres = host=%s port=%d user=holdfast\n[pgbouncer]\nlisten_addr=\nunix_socket_dir=%s\nlisten_port=6432\nauth_type=any\npool_mode=%s\nlogfile=%s/log\n",
-		server.Dir, server.Port, dir, mode, dir))
+	write(t, settings, fmt.Sprintf("[databases]\npostgres = host=%s port=%d user=holdfast\n[pgbouncer]\nlisten_addr=\nunix_socket_dir=%s\nlisten_port=6432\nauth_type=any\npool_mode=%s\nlogfile=%s/log\n%s\n",
+		server.Dir, server.Port, dir, mode, dir, strings.Join(lines, "\n")))
 	if server.As != nil { // it does not run as root
 		for _, name := range []string{dir, settings} {
 			if err := os.Chown(name, int(server.As.Uid), int(server.As.Gid)); err != nil {
@@ -141,6 +141,26 @@ func TestSessionModePoolerIsAccepted(t *testing.T) {
 	}
 	for range 3 {
 		keepsDefaults(t, url)
+	}
+}
+
+// The first connections of a view must not keep each other from checking a pool that is just large enough for them.
+func TestViewFillsPooler(t *testing.T) {
+	url := pool(t, "session", "default_pool_size=4")
+	for range 5 {
+		db := openView(t, postgres.Config{URL: url, Schema: "public", Connections: 4})
+		var queries sync.WaitGroup
+		for range 4 {
+			queries.Go(func() {
+				if err := db.PingContext(t.Context()); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		queries.Wait()
+		if err := db.Close(); err != nil {
+			t.Fatal(err)
+		}
 	}
 }
 

@@ -88,3 +88,22 @@ func TestChangeOfVPCIsRefused(t *testing.T) {
 		t.Errorf("got %v, want a refusal:\n%s", err, out)
 	}
 }
+
+// A rejected change set leaves an empty stack, so the next deployment is still the first one.
+func TestDefaultsAfterRejectedChangeSet(t *testing.T) {
+	const aws = `#!/bin/sh
+case $* in
+*"cloudformation deploy"*) echo "$*" ;;
+*"describe-stacks --stack-name shop "*) printf 'status\t\tREVIEW_IN_PROGRESS\n' ;;
+*describe-stacks*) echo None ;;
+*describe-vpcs*) echo 172.31.0.0/16 ;;
+*) echo something ;;
+esac
+`
+	out, err := upWith(t, aws, "Stack=shop Vpc=vpc-1 Subnets=subnet-1")
+	for _, want := range []string{"ClientCidr=172.31.0.0/16", "Table=shop", "Exec=true"} {
+		if err != nil || !strings.Contains(out, want) {
+			t.Errorf("got %v, want a deployment with %s:\n%s", err, want, out)
+		}
+	}
+}

@@ -121,13 +121,19 @@ Resources:
     Properties:
       SubnetId: !Ref PrivateA
       RouteTableId: !Ref PrivateRoutes
+  # An update can move these subnets to their route tables, which must already be complete for the running tasks.
+  # DependsOn cannot refer to a conditional resource, so Metadata does.
   PrivateBRoutes:
     Type: AWS::EC2::SubnetRouteTableAssociation
+    DependsOn: [Tables, Layers]
+    Metadata: {Route: !If [WithNat, !Ref ToNatB, none]}
     Properties:
       SubnetId: !Ref PrivateB
       RouteTableId: !Ref PrivateRoutesB
   PrivateCRoutes:
     Type: AWS::EC2::SubnetRouteTableAssociation
+    DependsOn: [Tables, Layers]
+    Metadata: {Route: !If [WithNat, !Ref ToNatC, none]}
     Properties:
       SubnetId: !Ref PrivateC
       RouteTableId: !Ref PrivateRoutesC

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -126,6 +127,30 @@ func TestRetryKeepsReorderedCommands(t *testing.T) {
 			c.Errorf("got the stages %s and %s, want blocked and done", first.Stage, second.Stage)
 		}
 		b.has("a", 3)(c)
+	})
+}
+
+// Command IDs that are deployed for a blocked workflow let the further command run, and repeat none of the others.
+func TestCommandIDFreesBlockedStep(t *testing.T) {
+	slowtest.Skip(t)
+	b := newBank()
+	blockedStep(t, b, func(ctx context.Context, x *run) (err error) {
+		for i, amount := range []int{1, 10, 10, 100} {
+			switch runs := b.runs.Load(); {
+			case runs == 1 && i == 0:
+				err = errLater
+			case runs <= 2:
+				err = errors.Join(err, b.pay(ctx, x, "a", amount))
+			default:
+				err = errors.Join(err, b.pay(sharding.CommandID(ctx, fmt.Sprint("item-", i)), x, "a", amount))
+			}
+		}
+		return b.failing(3, err)
+	}, func(c *holdfasttest.Cluster, retry func() workflow.Status) {
+		if got := retry(); got.Stage != workflow.Done {
+			c.Errorf("got %+v, want a finished workflow", got)
+		}
+		b.has("a", 121)(c)
 	})
 }
 

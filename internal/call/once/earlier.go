@@ -49,6 +49,14 @@ func (x *earlier) hasIntent(id string) bool {
 	return ok
 }
 
+// HasEarlierIntents reports whether an earlier run may have sent a command. The result is valid once this run has stored
+// its first intent.
+func (v *Invocation) HasEarlierIntents() bool {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return len(v.standing) > 0
+}
+
 // isStanding reports whether the intent with an index has not been revoked.
 func (x *earlier) isStanding(i int) bool {
 	latest, ok := x.standing[x.intents[i].ID]

@@ -203,6 +203,18 @@ func TestKeysOfEarlierReleases(t *testing.T) {
 					c.Errorf("got %d signals, %v, want 4", got.State, err)
 				}
 
+				// A retry is refused if a function has replaced the method, and other users are not affected.
+				changed := api.New(c.Node(0))
+				changed.Caller = func(r *http.Request) (api.Caller, error) { return api.Caller{User: api.BearerToken(r)}, nil }
+				api.HandleFunc(changed, "POST /method/{id}", s.add.Ask)
+				for user, want := range map[string]int{"anna": http.StatusConflict, "ben": http.StatusConflict, "dora": http.StatusOK} {
+					r, w := httptest.NewRequestWithContext(c.Context(), http.MethodPost, "/method/method-name", strings.NewReader("1")), httptest.NewRecorder()
+					r.Header = http.Header{"Idempotency-Key": {"k"}, "Authorization": {"Bearer " + user}}
+					if changed.ServeHTTP(w, r); w.Code != want {
+						c.Errorf("%s on a function: got %d %s, want %d", user, w.Code, w.Body, want)
+					}
+				}
+
 				// The key remains free for other users.
 				r, w := httptest.NewRequestWithContext(c.Context(), http.MethodPost, "/method/method-user", strings.NewReader("1")), httptest.NewRecorder()
 				r.Header = http.Header{"Idempotency-Key": {"k"}, "Authorization": {"Bearer cleo"}}

@@ -4,12 +4,16 @@ package compat
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -22,45 +26,13 @@ import (
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 )
 
-// Neither proxy repeats a failed request, which would hide it from the test.
-const (
-	nginxConfig = `daemon off;
+// nginxFiles lets nginx run in a temporary directory. It replaces the start of the block http.
+const nginxFiles = `daemon off;
 pid nginx.pid;
 error_log stderr;
-events {}
 http {
 	access_log off;
-	client_body_temp_path temp; proxy_temp_path temp; fastcgi_temp_path temp; uwsgi_temp_path temp; scgi_temp_path temp;
-	upstream nodes { %s }
-	server {
-		listen %s;
-		location / {
-			proxy_pass http://nodes;
-			proxy_next_upstream off;
-			proxy_http_version 1.1;
-			proxy_set_header Host $http_host;
-			proxy_set_header X-Real-IP $remote_addr;
-			proxy_set_header X-Forwarded-For $proxy_add_x_forwarded_for;
-			proxy_set_header X-Forwarded-Proto $scheme;
-		}
-	}
-}
-`
-	haproxyConfig = `defaults
-	mode http
-	retries 0
-	timeout connect 1m
-	timeout client 1m
-	timeout server 1m
-	timeout check 1m
-listen nodes
-	bind %s
-	balance roundrobin
-	option forwardfor
-	option httpchk GET /ready
-	default-server check inter 1s fall 4 rise 1
-%s`
-)
+	client_body_temp_path temp; proxy_temp_path temp; fastcgi_temp_path temp; uwsgi_temp_path temp; scgi_temp_path temp;`
 
 // removalDelay is how long nginx keeps sending clients to a stopping node. The health checks of HAProxy take as long.
 const removalDelay = 4 * time.Second
@@ -74,17 +46,48 @@ type proxies struct {
 	// addrs has the addresses of nginx and of HAProxy.
 	addrs []string
 	nginx *os.Process
+	// retries is set if the proxies repeat failed requests, as they do in the guide.
+	retries bool
 }
 
-func startProxies(t *testing.T, nodes [][]string) *proxies {
+// configFromGuide returns the guide's configuration in a language. edits has pairs of a pattern, which must match, and
+// its replacement.
+func (p *proxies) configFromGuide(language string, edits ...string) string {
+	p.t.Helper()
+	page, err := os.ReadFile(filepath.Join(root, "docs/how-to/serve-http.md"))
+	if err != nil {
+		p.t.Fatal(err)
+	}
+	_, config, _ := strings.Cut(string(page), "```"+language+"\n")
+	config, _, _ = strings.Cut(config, "```")
+
+	for edit := range slices.Chunk(edits, 2) {
+		pattern := regexp.MustCompile(edit[0])
+		if !pattern.MatchString(config) {
+			p.t.Fatalf("the guide's configuration of %s does not match %q", language, pattern)
+		}
+		config = pattern.ReplaceAllString(config, edit[1])
+	}
+	return config
+}
+
+func startProxies(t *testing.T, nodes [][]string, retries bool) *proxies {
 	t.Helper()
-	p := &proxies{t: t, dir: t.TempDir(), nodes: nodes, addrs: porttest.Addrs(t, 2)}
+	p := &proxies{t: t, dir: t.TempDir(), nodes: nodes, addrs: porttest.Addrs(t, 2), retries: retries}
 	var servers strings.Builder
 	for i, addrs := range nodes {
 		_, management, _ := net.SplitHostPort(addrs[1])
 		fmt.Fprintf(&servers, "\tserver node%d %s port %s\n", i, addrs[0], management)
 	}
-	p.start("haproxy", "-db", "-f", p.writeFile("haproxy.cfg", fmt.Sprintf(haproxyConfig, p.addrs[1], &servers)))
+	edits := []string{
+		`bind :8080`, "bind " + p.addrs[1],
+		`( +server node.*\n)+`, servers.String(),
+		`timeout connect 5s`, "timeout connect 1m\n\ttimeout check 1m", // for a slow machine
+	}
+	if !retries {
+		edits = append(edits, `retry-on .*`, "retry-on none")
+	}
+	p.start("haproxy", "-db", "-f", p.writeFile("haproxy.cfg", p.configFromGuide("haproxy", edits...)))
 	p.nginx = p.start("nginx", "-e", "stderr", "-p", p.dir, "-c", p.configureNginx(-1))
 
 	for _, addr := range p.addrs {
@@ -125,10 +128,18 @@ func (p *proxies) configureNginx(omitted int) string {
 	var servers strings.Builder
 	for i, addrs := range p.nodes {
 		if i != omitted {
-			fmt.Fprintf(&servers, "server %s; ", addrs[0])
+			fmt.Fprintf(&servers, "server %s$1 ", addrs[0])
 		}
 	}
-	return p.writeFile("nginx.conf", fmt.Sprintf(nginxConfig, &servers, p.addrs[0]))
+	edits := []string{
+		`listen 8080`, "listen " + p.addrs[0],
+		`(?: +server [0-9.:]+(.*;)\n)+`, servers.String(),
+		`http \{`, nginxFiles,
+	}
+	if !p.retries {
+		edits = append(edits, `proxy_next_upstream .*`, "proxy_next_upstream off;")
+	}
+	return p.writeFile("nginx.conf", p.configFromGuide("nginx", edits...))
 }
 
 // reloadNginx changes the nodes of nginx, whose free version has no active health checks.
@@ -193,7 +204,7 @@ func TestUpdateBehindProxies(t *testing.T) {
 		addrs[i] = porttest.Addrs(t, 3)
 		nodes[i] = serveAt(t, addrs[i], program, ordersFlags(nodes[0], flags...)...)
 	}
-	p := startProxies(t, addrs)
+	p := startProxies(t, addrs, false) // a retry would hide a failed request
 	tabs := p.followOrders()
 
 	var orders atomic.Int64
@@ -230,5 +241,49 @@ func TestUpdateBehindProxies(t *testing.T) {
 	for _, tab := range tabs {
 		tab.Wait(fmt.Sprintf("shown.every(n => n === %d)", orders.Load()))
 		tab.Open("about:blank") // the cleanup kills the nodes before it closes the tabs
+	}
+}
+
+// Each proxy repeats a request with the same key after a 503. It adds that key, unless the request has one or is a webhook.
+func TestAddedKeysBehindProxies(t *testing.T) {
+	var firstKeys sync.Map // by path
+	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		key := r.Header.Get("Idempotency-Key")
+		switch first, isRetry := firstKeys.LoadOrStore(r.URL.Path, key); {
+		case r.Method == http.MethodGet:
+		case !isRetry:
+			w.WriteHeader(http.StatusServiceUnavailable)
+		case first != key:
+			t.Errorf("%s: got the key %q and then %q", r.URL.Path, first, key)
+		default:
+			_ = json.NewEncoder(w).Encode(key)
+		}
+	})
+	var nodes [][]string
+	for range 2 {
+		server := httptest.NewServer(handler)
+		t.Cleanup(server.Close)
+		nodes = append(nodes, slices.Repeat([]string{server.Listener.Addr().String()}, 2))
+	}
+
+	for i, addr := range startProxies(t, nodes, true).addrs {
+		keyOf := func(name string, header ...string) (key string) {
+			body, err := exchange(t, http.DefaultClient, fmt.Sprint("http://", addr, "/", i, name), "1", header...)
+			if err == nil {
+				err = json.Unmarshal([]byte(body), &key)
+			}
+			if err != nil {
+				t.Error(err)
+			}
+			return key
+		}
+		if first, second := keyOf("first"), keyOf("second"); first == "" || first == second {
+			t.Errorf("proxy %d: got the keys %q and %q, want different ones", i, first, second)
+		}
+		for header, want := range map[string]string{"Idempotency-Key": "7", "Webhook-Id": "", "Svix-Id": ""} {
+			if got := keyOf(header, header, "7"); got != want {
+				t.Errorf("proxy %d with %s: got the key %q, want %q", i, header, got, want)
+			}
+		}
 	}
 }

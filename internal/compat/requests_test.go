@@ -96,6 +96,23 @@ func TestRetriedRequestsSideBySide(t *testing.T) {
 	t.Logf("of %d retries, these were refused: %v", tills, refused)
 }
 
+// If a function of the latest release has sent a generated ID through the node, retries with other headers do not run.
+func TestGeneratedIDThroughNodeSideBySide(t *testing.T) {
+	older, newer := serveTills(t)
+	for _, caller := range []string{"none", "public", "tenant", "name", "read"} {
+		q := tillRequest{path: "/" + caller + "/generated-node/" + caller, user: "anna", key: "key"}
+		q.response = q.send(t, older, "1")
+		for _, cookie := range []string{"AWSALB=2", "AWSALB=3"} {
+			if got := q.send(t, newer, "1", "Cookie", cookie); !strings.HasPrefix(got, "409 ") {
+				t.Errorf("%+v with %s: got %s, want 409", q, cookie, got)
+			}
+		}
+		if got := q.send(t, newer, "1"); got != q.response || !strings.HasPrefix(got, "200 1 ") {
+			t.Errorf("%+v with the same headers: got %s, want the first response", q, got)
+		}
+	}
+}
+
 // Users with the same key stay independent. An erasure on either release reaches the responses that share a secret.
 func TestUsersAndErasureSideBySide(t *testing.T) {
 	older, newer := serveTills(t)

@@ -70,11 +70,15 @@ func (s *service) addFunctions(m *api.Mux, n *holdfast.Node) {
 	api.HandleFunc(m, "POST /node/{id}", func(ctx context.Context, _ sharding.Router, id string, cents int) (string, error) {
 		return send(ctx, n, id, cents)
 	})
-	api.HandleFunc(m, "POST /generated/{id}", func(ctx context.Context, r sharding.Router, id string, cents int) (string, error) {
+	generate := func(ctx context.Context, r sharding.Router, id string, cents int) (string, error) {
 		if _, err := s.add.Ask(ctx, r, id+rand.Text(), cents); err != nil {
 			return "", err
 		}
 		return send(sharding.Live(ctx), r, id, cents) // counts the generated entities
+	}
+	api.HandleFunc(m, "POST /generated/{id}", generate)
+	api.HandleFunc(m, "POST /generated-node/{id}", func(ctx context.Context, _ sharding.Router, id string, cents int) (string, error) {
+		return generate(ctx, n, id, cents)
 	})
 	if s.flags.Swapped {
 		api.HandleFunc(m, "POST /changing/{id}", s.add.Ask)

@@ -55,7 +55,7 @@ func (r *runner) handleWatch(ctx context.Context, c *sharding.Call) (any, error)
 	case h.End != nil:
 		return watched{Outcome: &h.End.Outcome}, nil
 	case r.checkStall() != nil:
-		return watched{}, nil
+		return watched{}, nil //nolint:nilerr // the caller then asks for the result, and gets that error
 	case slices.Contains(h.Watchers, a):
 		return watched{Wakes: true}, nil
 	case size >= maxWatchers || wakeMethodOf(a, r.activation.Router) == nil:

@@ -138,7 +138,7 @@ func measure(t *testing.T, f *fleet, phase string, during func()) {
 			if rand.IntN(20) == 0 {
 				id = fmt.Sprint("long-", rand.IntN(longMeters))
 			}
-			requests.Go(func() error {
+			requests.Go(func() error { //nolint:contextcheck // the request must outlast sending
 				_, err := f.postForNumber(t.Context(), "/meters/"+id, "1")
 				mu.Lock()
 				defer mu.Unlock()

@@ -26,7 +26,7 @@ import (
 const (
 	inSnapshot = "snapshot"         // only check-store fails, because a node replays the events
 	inStruct   = "in-memory struct" // the type also gets a warning; see TestWarnings
-	inStep     = "Step" // its workflow needs Retry
+	inStep     = "Step"             // its workflow needs Retry
 )
 
 // An outcome lists what differs from a deployment without a change.

@@ -81,7 +81,7 @@ func (d *Dumper) AwaitDump() Dump {
 	d.Working.Add(-1)
 	defer d.Working.Add(1)
 
-	for asked := time.Now(); ; time.Sleep(pollDumpEvery) {
+	for asked := time.Now(); ; time.Sleep(pollDumpEvery) { //nolint:forbidigo // it polls in real time
 		if all, ok := d.TryDump(asked); ok {
 			return all
 		}

@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -99,13 +100,13 @@ func TestBusyPooler(t *testing.T) {
 		url, schema := pool(t, mode), freshSchema(t)
 		open(t, postgres.Config{URL: server.URL(), Schema: schema})
 
-		ctx, cancel := context.WithCancel(t.Context())
+		var done atomic.Bool
 		var clients sync.WaitGroup
 		for i := range 4 {
 			conn := connect(t, url+"&default_query_exec_mode=simple_protocol")
 			clients.Go(func() {
 				const query = "SELECT count(*) FROM pg_settings, pg_sleep($1) WHERE source = 'session' AND name <> 'application_name'"
-				for ctx.Err() == nil {
+				for !done.Load() {
 					var changed int
 					if err := conn.QueryRow(t.Context(), query, 0.001*float64(i)).Scan(&changed); err != nil || changed > 0 {
 						t.Errorf("%s mode: another program has %d changed settings (%v), want none", mode, changed, err)
@@ -124,7 +125,7 @@ func TestBusyPooler(t *testing.T) {
 				t.Errorf("%s mode: got %v, want accepted = %t", mode, err, accepted)
 			}
 		}
-		cancel()
+		done.Store(true)
 		clients.Wait()
 	}
 }

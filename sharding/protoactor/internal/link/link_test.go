@@ -30,7 +30,7 @@ func newSystem() *actor.ActorSystem {
 }
 
 func start(ctx context.Context, network *remotetest.Network, self member.Node) *Link {
-	transport := network.NodeWith(self, remote.Bounds{QueueLen: 8})
+	transport := network.NodeWith(self, remote.Bounds{QueueLen: 8}) //nolint:contextcheck // a constructor
 	l := newLink(newSystem(), transport)
 	go func() { _ = transport.Run(ctx) }()
 	return l

@@ -40,3 +40,13 @@ func (n *Node) connectTenants(context.Context) error {
 	tenantnews.Connect(n.services.Tenants, n.endpoint, n.cluster.View)
 	return nil
 }
+
+// inquireTenants asks the other members about tenants as soon as the node has joined, so that no request has to wait for a member
+// that fails later. It returns when ctx is done.
+func (n *Node) inquireTenants(ctx context.Context) error {
+	if tenants := n.services.Tenants; !tenants.IsInformed() {
+		_ = tenants.Inquire(ctx) // it fails only if ctx is done
+	}
+	<-ctx.Done()
+	return nil
+}

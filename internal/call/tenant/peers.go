@@ -35,7 +35,12 @@ func (p *Presence) Announce(ctx context.Context) error {
 		return nil
 	}
 
-	p.inCluster.Store(true)
+	// Another node creates the marker only after its announcement has reached all members. If the read fails, announce again.
+	if p.inCluster.Swap(true) && p.marker != nil && p.readMarker(ctx, p.Now()) == nil && p.Stored() {
+		p.announced.Store(true)
+		return nil
+	}
+
 	if err := p.peers.Announce(ctx); err != nil {
 		return fmt.Errorf("announce that the service has tenants: %w", err)
 	}

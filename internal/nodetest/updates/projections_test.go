@@ -229,6 +229,35 @@ func TestConfirmationContinuesProjections(t *testing.T) {
 	}
 }
 
+// A confirmation that stays in the settings does not remove the field again when an old node restarts during its next deployment.
+func TestLeftoverConfirmation(t *testing.T) {
+	b := new(books)
+	release := shopsByEncoding(b)["JSON"]
+	old, next := release(false), release(true)
+	configure := func(_ int, c *holdfast.Config) { c.AcceptChanges = []string{"order/placed:Discount=-"} }
+
+	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Entities: old.entities, Configure: configure}, func(c *holdfasttest.Cluster) {
+		b.prices.Clear()
+		c.Replace(0, next.entities...)
+		c.Replace(1, next.entities...)
+		c.Replace(2, old.entities...)
+		time.Sleep(time.Minute)
+
+		discounted := 0
+		for i := range 30 {
+			if ask(c, 0, next.place, fmt.Sprint(i), struct{}{}) == 70 {
+				discounted++
+			}
+		}
+		time.Sleep(10 * time.Second)
+		c.Replace(2, next.entities...)
+		time.Sleep(time.Minute)
+		if got := b.count(70); discounted == 0 || got != 2*discounted {
+			c.Errorf("got %d entries with a discount, want %d", got, 2*discounted)
+		}
+	})
+}
+
 // A release that only drops a field needs no confirmation, and neither does the rollback of a field that was never set.
 func TestProjectionsIgnoreDroppedAndUnsetFields(t *testing.T) {
 	type datedOrder struct {

@@ -263,6 +263,74 @@ func TestKeepEventsWaitsForVerification(t *testing.T) {
 	})
 }
 
+// Renew and Expire would make a wrong state permanent, so they replay an unverified one first.
+func TestDeletionReplaysUnverifiedState(t *testing.T) {
+	for _, expires := range []bool{false, true} {
+		faulty, fixed := newMeters(100), newMeters(0)
+		renew := addRenew(fixed.Type)
+		if expires {
+			isLarge := func(s meter) bool { return s.Total >= 1000 }
+			persistence.Expire(fixed.Type, persistence.Expiry[meter, read]{After: time.Minute, If: isLarge, Last: []read{{0}}})
+		}
+
+		runAlone(t, faulty, func(c *holdfasttest.Cluster) {
+			faulty.fill(c, "a", 100)
+			faulty.grow(c, "a", 2000)
+
+			c.Replace(0, fixed.Type)
+			if !expires {
+				ask(c, 0, renew, "a", struct{}{})
+			}
+			time.Sleep(3 * time.Minute)
+			if !reports(c, problems.SnapshotsDiffer) {
+				c.Errorf("expires: %t; the mismatch is not reported", expires)
+			}
+			fixed.want(c, "a", 500)
+		})
+	}
+}
+
+func addRenew(typ *persistence.Type[meter, read]) sharding.Method[struct{}, int] {
+	carryOver := func(s meter, _ struct{}) ([]read, error) { return []read{{s.Total}}, nil }
+	return persistence.Renew(typ, "renew", carryOver, func(s meter) int { return s.Total })
+}
+
+// After an ordinary deployment, Renew neither waits for the verifier nor needs the events that the program can no longer apply.
+func TestRenewAfterHealthyUpdate(t *testing.T) {
+	forgetful := persistence.NewType("meter", func(s meter, e read) meter {
+		if e.Units == 7 {
+			panic("such readings are no longer supported")
+		}
+		return meter{s.Total + e.Units}
+	})
+
+	for _, next := range []*persistence.Type[meter, read]{newMeters(0).Type, forgetful} {
+		first, renew := newMeters(0), addRenew(next)
+		runAlone(t, first, func(c *holdfasttest.Cluster) {
+			first.fill(c, "a", 7)
+			first.grow(c, "a", 20_000)
+
+			c.Replace(0, next)
+			if got := ask(c, 0, renew, "a", struct{}{}); got != 35 || reports(c, problems.SnapshotsDiffer) {
+				c.Errorf("got %d, want 35 and no mismatch", got)
+			}
+		})
+	}
+}
+
+// Type.Load and api.Follow read the snapshot, so an entity replaces a wrong one without waiting for its next write.
+func TestWrongSnapshotIsReplaced(t *testing.T) {
+	faulty, fixed := newMeters(100), newMeters(0)
+	runAlone(t, faulty, func(c *holdfasttest.Cluster) {
+		faulty.fill(c, "a", 100)
+		c.Replace(0, fixed.Type)
+		fixed.want(c, "a", 500)
+		if got, err := fixed.Load(c.Context(), c.Journal(), "a"); err != nil || got.State.Total != 500 {
+			c.Errorf("Load: got %v, %v; want 500", got.State, err)
+		}
+	})
+}
+
 func TestDeletedEventsKeepTheirSnapshot(t *testing.T) {
 	first, next := newMeters(0), newMeters(0)
 	first.KeepEvents, next.KeepEvents = time.Minute, time.Minute

@@ -138,6 +138,33 @@ func TestStreamsOfCallerWithoutTenant(t *testing.T) {
 	})
 }
 
+// A Mux without Caller has no tenants itself, but another Mux of the cluster may serve them.
+func TestSlashOnMuxWithoutCaller(t *testing.T) {
+	sums := persistence.NewType("sum", func(sum, n int) int { return sum + n })
+	add := persistence.Handle(sums, "add", func(_, n int) ([]int, error) { return []int{n}, nil }, func(sum int) int { return sum })
+
+	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 1, Entities: []sharding.Entity{sums}}, func(c *holdfasttest.Cluster) {
+		tenants, named, public := quietMux(c.Node(0)), api.New(c.Node(0)), api.New(c.Node(0)).Public()
+		tenants.Caller = byToken
+		named.User = api.BearerToken
+		for _, m := range []*api.Mux{tenants, named, public} {
+			api.Handle(m, "POST /sums/{id}", add)
+		}
+
+		want := func(status int, m *api.Mux, caller, path string) {
+			if got := statusFor(c, m, caller, http.MethodPost, path, "application/json"); got != status {
+				c.Errorf("%s to %s: got status %d, want %d", caller, path, got, status)
+			}
+		}
+		want(http.StatusOK, named, "nina", "/sums/hall%2F1")
+		want(http.StatusOK, public, "anyone", "/sums/hall%2F1")
+		want(http.StatusOK, tenants, "gina@globex", "/sums/1")
+		want(http.StatusBadRequest, named, "nina", "/sums/globex%2F1")
+		want(http.StatusBadRequest, public, "anyone", "/sums/globex%2F1")
+		want(http.StatusOK, named, "nina", "/sums/shared")
+	})
+}
+
 // Only the first tenant of a cluster waits for all members. The first request of any other caller on a node does not.
 func TestFirstRequestWithPausedMember(t *testing.T) {
 	for _, caller := range []string{"nina", "gina@globex"} {

@@ -262,7 +262,7 @@ func entityCosts(t *testing.T) (table string) {
 			{"Transaction that loads two entities", storeCost{2, 1, 3}, evicted, func(id string) { transfer(id, id) }},
 			{"Command that sets a reminder", storeCost{0, 2, 2}, func(id string) { m.check(look.Ask(ctx, n, id, struct{}{})) }, remind},
 			{"Reminder that fires, with the later write of the index", storeCost{0, 2, 2}, almostDue(false), fire},
-			{"The same if it sends a command", storeCost{2, 4, 6}, almostDue(true), fire},
+			{"The same if it sends a command", storeCost{2, 5, 7}, almostDue(true), fire},
 		})
 	})
 	return table

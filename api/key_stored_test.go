@@ -210,7 +210,8 @@ func TestKeysOfEarlierReleases(t *testing.T) {
 				for user, want := range map[string]int{"anna": http.StatusConflict, "ben": http.StatusConflict, "dora": http.StatusOK} {
 					r, w := httptest.NewRequestWithContext(c.Context(), http.MethodPost, "/method/method-name", strings.NewReader("1")), httptest.NewRecorder()
 					r.Header = http.Header{"Idempotency-Key": {"k"}, "Authorization": {"Bearer " + user}}
-					if changed.ServeHTTP(w, r); w.Code != want {
+					changed.ServeHTTP(w, r)
+					if w.Code != want {
 						c.Errorf("%s on a function: got %d %s, want %d", user, w.Code, w.Body, want)
 					}
 				}

@@ -260,7 +260,8 @@ func TestQueryAfterRejection(t *testing.T) {
 				var seen []int
 				p.complete(t, b, func(ctx context.Context, x *run) error {
 					version, err := b.balance.Ask(ctx, x.r, "version", struct{}{})
-					if seen = append(seen, version); len(seen) == len(tt.want) {
+					seen = append(seen, version)
+					if len(seen) == len(tt.want) {
 						return err
 					}
 					if tt.pays {

@@ -102,11 +102,13 @@ func describeStall(g *stacks.Goroutine) string {
 	case g == nil:
 		return ""
 	case g.WaitsForSystem():
-		cause = "waits for the operating system, for example for a socket: reach the application through Cluster.Client, and replace other servers by functions in memory."
+		cause = "waits for the operating system, for example for a socket: reach the application through Cluster.Client, " +
+			"and replace other servers by functions in memory."
 	case g.WaitsForLock():
 		cause = "waits for a lock whose holder cannot continue, because such a wait stops virtual time. " + branchRemedy
 	default:
-		cause = fmt.Sprintf("waits for something that was made outside of the run (%s): make channels, timers and wait groups inside the function that Run calls, or when the node starts. %s", g.State, branchRemedy)
+		cause = fmt.Sprintf("waits for something that was made outside of the run (%s): make channels, timers and wait groups "+
+			"inside the function that Run calls, or when the node starts. %s", g.State, branchRemedy)
 	}
 	return fmt.Sprintf("The run stands still. A goroutine %s It is here:\n\n%s\n", cause, g.Stack)
 }
@@ -130,7 +132,8 @@ func (w *watch) awaitGoroutines() string {
 			return ""
 		}
 		if time.Since(began) >= endWithin {
-			return fmt.Sprintf("A goroutine started by the program or the test is still running %v after all nodes stopped. It must exit when its node stops or its context is done. %s It is here:\n\n%s\n", endWithin, branchRemedy, left.Stack)
+			return fmt.Sprintf("A goroutine started by the program or the test is still running %v after all nodes stopped. "+
+				"It must exit when its node stops or its context is done. %s It is here:\n\n%s\n", endWithin, branchRemedy, left.Stack)
 		}
 	}
 }

@@ -40,7 +40,8 @@ func (c *checker) checkWaitingStep(step *ast.CallExpr, f ast.Expr) {
 	}
 	visit(c.resolve(f).source)
 	if wait != nil && !works && !c.ignores(step.Pos()) {
-		c.reportf(wait.Pos(), "the Step only waits for an entity, so it delays the shutdown of its node, and timeouts and crashes can block its workflow; call Until with the workflow's Run instead, behind Run.Changed if workflows are running")
+		c.reportf(wait.Pos(), "the Step only waits for an entity, so it delays the shutdown of its node, and timeouts and crashes "+
+			"can block its workflow; call Until with the workflow's Run instead, behind Run.Changed if workflows are running")
 	}
 }
 

@@ -127,7 +127,11 @@ func gathered(ctx context.Context, w *workflow.Run, bank string) (string, error)
 }
 
 func main() {
-	types := []*workflow.Type[string, string]{workflow.New("limited", limited), workflow.New("pool", pool), workflow.New("gathered", gathered)}
+	types := []*workflow.Type[string, string]{
+		workflow.New("limited", limited),
+		workflow.New("pool", pool),
+		workflow.New("gathered", gathered),
+	}
 	var entities []sharding.Entity
 	for _, typ := range types {
 		typ.Backoff, typ.Shards = 500*time.Millisecond, 7

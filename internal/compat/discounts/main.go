@@ -49,7 +49,9 @@ func main() {
 func run[E interface{ total() int }](db *sql.DB, event E, isFaulty bool) {
 	orders := persistence.NewType("order", func(_ int, e E) int { return e.total() })
 	orders.Shards = 12
-	place := persistence.Handle(orders, "place", func(int, struct{}) ([]E, error) { return []E{event}, nil }, func(total int) int { return total })
+	place := persistence.Handle(orders, "place",
+		func(int, struct{}) ([]E, error) { return []E{event}, nil },
+		func(total int) int { return total })
 
 	invoices := projection.New(projection.Config[E, *sql.Tx]{
 		Name: "invoices", Source: orders, View: projection.PostgreSQL(db),

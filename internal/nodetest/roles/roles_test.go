@@ -109,8 +109,8 @@ func TestLowestAddressOnlyJoins(t *testing.T) {
 
 func TestOnlyOneNodeHasStore(t *testing.T) {
 	for want, stores := range map[string][2]journal.Journal{
-		"set Config.Journal":         {memory.New(), nil},
-		"leave Config.Journal unset": {nil, memory.New()},
+		"set Config.Journal":      {memory.New(), nil},
+		"same store on all nodes": {nil, memory.New()},
 	} {
 		memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 			cfg := holdfast.Config{Cluster: "test", Journal: stores[0], Host: "127.0.0.1", ClusterPort: -1, ManagementPort: -1, Logger: slog.New(slog.DiscardHandler)}

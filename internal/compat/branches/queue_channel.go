@@ -20,9 +20,9 @@ func (q queue) put(n int) { q <- n }
 // take waits for a number. It returns -1 if the run stops.
 func (q queue) take(ctx context.Context, _ *workflow.Run) int {
 	select {
-	case n := <-q:
+	case n := <-q: //holdfastvet:ignore release 15 allows this
 		return n
-	case <-ctx.Done():
+	case <-ctx.Done(): //holdfastvet:ignore release 15 allows this
 		return -1
 	}
 }

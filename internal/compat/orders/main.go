@@ -39,7 +39,7 @@ const repaid = workflow.SignalName[int]("repaid")
 // placeOrder returns another ID each time it runs, and counts its runs.
 func (s *service) placeOrder(ctx context.Context, r sharding.Router, _ string, cents int) (string, error) {
 	id := rand.Text()
-	if _, err := s.add.Ask(ctx, r, id, cents); err != nil {
+	if _, err := s.add.Ask(ctx, r, id, cents); err != nil { //holdfastvet:ignore the tests need an ID that is not recorded
 		return "", err
 	}
 	_, err := s.add.Ask(sharding.Live(ctx), r, "orders", 1)

@@ -71,7 +71,7 @@ func (s *service) addFunctions(m *api.Mux, n *holdfast.Node) {
 		return send(ctx, n, id, cents)
 	})
 	generate := func(ctx context.Context, r sharding.Router, id string, cents int) (string, error) {
-		if _, err := s.add.Ask(ctx, r, id+rand.Text(), cents); err != nil {
+		if _, err := s.add.Ask(ctx, r, id+rand.Text(), cents); err != nil { //holdfastvet:ignore the tests need an ID that is not recorded
 			return "", err
 		}
 		return send(sharding.Live(ctx), r, id, cents) // counts the generated entities

@@ -25,7 +25,7 @@ quick: need-go ## run the tests that are fast enough for everyday work
 
 BASE ?= main
 affected: need-go ## list the long steps that the changes since BASE need; RUN=1 runs them
-	@go run ./internal/testkit/longsteps affected '$(BASE)'
+	@go run ./internal/dev/testutil/longsteps affected '$(BASE)'
 	@$(if $(filter-out 0,$(RUN)),.ci/run affected '$(BASE)')
 
 test: need-go ## run the tests of the default tier

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-go/holdfast/internal/sim/memnet"
+	"github.com/holdfast-go/holdfast/internal/testkit/memnet"
 )
 
 // TestSingleNodeLogsOneLine is the first program that a person writes.

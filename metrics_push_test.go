@@ -13,7 +13,7 @@ import (
 	"go.opentelemetry.io/otel/sdk/metric"
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 
-	"github.com/holdfast-go/holdfast/internal/sim/memnet"
+	"github.com/holdfast-go/holdfast/internal/testkit/memnet"
 	"github.com/holdfast-go/holdfast/observe"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
 	"github.com/holdfast-go/holdfast/sharding"

@@ -12,7 +12,7 @@ import (
 
 	cs "github.com/holdfast-go/holdfast/coordinatedshutdown"
 	"github.com/holdfast-go/holdfast/httpapi"
-	"github.com/holdfast-go/holdfast/internal/sim/memnet"
+	"github.com/holdfast-go/holdfast/internal/testkit/memnet"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"

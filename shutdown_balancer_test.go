@@ -10,8 +10,8 @@ import (
 
 	"github.com/holdfast-go/holdfast/bootstrap/platform"
 	"github.com/holdfast-go/holdfast/cluster/member"
-	"github.com/holdfast-go/holdfast/internal/sim/memnet"
-	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/slowtest"
+	"github.com/holdfast-go/holdfast/internal/testkit/memnet"
 )
 
 // A client that never stops polling must not hold up a shutdown, but a slow load balancer must not lose requests.

@@ -15,10 +15,10 @@ import (
 
 	cs "github.com/holdfast-go/holdfast/coordinatedshutdown"
 	"github.com/holdfast-go/holdfast/httpapi"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/openapicheck"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/slowtest"
 	"github.com/holdfast-go/holdfast/internal/node/environment"
-	"github.com/holdfast-go/holdfast/internal/sim/memnet"
-	"github.com/holdfast-go/holdfast/internal/testkit/openapicheck"
-	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
+	"github.com/holdfast-go/holdfast/internal/testkit/memnet"
 	"github.com/holdfast-go/holdfast/internal/wait"
 	"github.com/holdfast-go/holdfast/sharding"
 	"github.com/holdfast-go/holdfast/workflow"

@@ -6,5 +6,5 @@ step_proxies() {
 	debian /usr/sbin/haproxy haproxy
 	need_chromium
 	export PATH=$PATH:/usr/sbin
-	go test -count=1 -tags compat -timeout 30m -run 'BehindProxies' ./internal/compat
+	go test -count=1 -tags compat -timeout 30m -run 'BehindProxies' ./internal/dev/compat
 }

@@ -3,12 +3,12 @@
 # Tests the request log and erasure on PostgreSQL and DynamoDB, and runs both demos with only the permissions of their
 # task role. It also tests the column types of views on PostgreSQL.
 step_journals() {
-	with_postgresql go test -count=1 -tags postgres -run 'OnPostgreSQL$' ./api ./internal/call/requestlog ./internal/nodetest/privacy
+	with_postgresql go test -count=1 -tags postgres -run 'OnPostgreSQL$' ./api ./internal/call/requestlog ./internal/dev/nodetest/privacy
 	on_dynalite dynamodb_roles
 }
 
 dynamodb_roles() {
-	go test -count=1 -tags dynamodb -timeout 30m ./deploy/ecs ./internal/call/requestlog ./internal/nodetest/privacy
+	go test -count=1 -tags dynamodb -timeout 30m ./deploy/ecs ./internal/call/requestlog ./internal/dev/nodetest/privacy
 }
 
 # Runs the store tests that need an external server or a dedicated disk. The three servers are tested
@@ -111,7 +111,7 @@ stores_moto() {
 # measures the cost of a cluster, including a full idle hour of virtual time.
 dynamodb_tests_and_bank() {
 	CGO_ENABLED=1 go test -count=1 -v -race -tags dynamodb -timeout 10m ./cmd/demo-bank/internal/statement &&
-		go test -count=1 -v -tags compat,dynamodb -timeout 60m -run DynamoDB ./internal/compat &&
+		go test -count=1 -v -tags compat,dynamodb -timeout 60m -run DynamoDB ./internal/dev/compat &&
 		go test -count=1 -tags dynamodb -run DynamoDB ./cmd/holdfast ./api &&
 		CGO_ENABLED=1 go test -count=1 -v -race -tags dynamodb -timeout 40m -run 'OnTheService|SurviveKill' ./persistence/journal/dynamodb &&
 		go test -count=1 -v -tags dynamodb -timeout 40m -run 'ForYears$' ./persistence/journal/dynamodb &&
@@ -154,7 +154,7 @@ step_aws() {
 
 aws_tests() {
 	AWS_ENDPOINT_URL=$1 AWS_REGION=eu-west-1 AWS_DEFAULT_REGION=eu-west-1 AWS_ACCESS_KEY_ID=test AWS_SECRET_ACCESS_KEY=test \
-		go test -count 1 -p 1 -tags aws -timeout 30m ./bootstrap/ecstask ./internal/chaos/onecs ./deploy/ecs
+		go test -count 1 -p 1 -tags aws -timeout 30m ./bootstrap/ecstask ./internal/dev/chaos/onecs ./deploy/ecs
 }
 
 # Imports the journal of a real Apache Pekko service, and runs the benchmark comparison with Pekko, which is installed

@@ -1,9 +1,9 @@
 # Functions with which steps run tests. Sourced by .ci/run.
 #
-# internal/testkit/longsteps reads the steps to find out which tests they run. Write each go test command on one line,
+# internal/dev/testutil/longsteps reads the steps to find out which tests they run. Write each go test command on one line,
 # with literal tags, patterns and packages.
 
-longsteps() { go run ./internal/testkit/longsteps "$@"; }
+longsteps() { go run ./internal/dev/testutil/longsteps "$@"; }
 
 # use_newest_go selects the newest supported version of Go for the rest of a step. The file go.mod requires the oldest.
 use_newest_go() {
@@ -14,12 +14,12 @@ use_newest_go() {
 # with_postgresql COMMAND... runs a program with the variables of a temporary PostgreSQL server.
 with_postgresql() {
 	need_postgresql
-	go run ./internal/testkit/provide postgresql "$@"
+	go run ./internal/dev/testutil/provide postgresql "$@"
 }
 
 # reserve_ports N sets port to the first of N consecutive ports, which stay reserved until the calling shell exits.
 reserve_ports() {
-	coproc ports { go run ./internal/testkit/provide ports "$1"; }
+	coproc ports { go run ./internal/dev/testutil/provide ports "$1"; }
 	read -r port <&"${ports[0]}"
 }
 

@@ -16,7 +16,7 @@ import (
 	"time"
 	"unsafe"
 
-	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/slowtest"
 )
 
 // fake is a behavior built from functions.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/holdfast-go/holdfast/internal/testkit/browsertest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/browsertest"
 )
 
 // followPage follows a room as the manual says.

@@ -12,7 +12,7 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal/postgres"
 )
 
-// Run it with 'go run ./internal/testkit/provide postgresql'.
+// Run it with 'go run ./internal/dev/testutil/provide postgresql'.
 func TestKeyRuleOnPostgreSQL(t *testing.T) {
 	address := url.URL{
 		Scheme: "postgres", User: url.UserPassword(os.Getenv("PGUSER"), os.Getenv("PGPASSWORD")),

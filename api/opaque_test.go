@@ -4,8 +4,8 @@ import (
 	"reflect"
 	"testing"
 
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/testpb"
 	"github.com/holdfast-go/holdfast/internal/encoding/codec"
-	"github.com/holdfast-go/holdfast/internal/testkit/testpb"
 )
 
 func TestEnumInForm(t *testing.T) {

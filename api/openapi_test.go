@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/api"
-	"github.com/holdfast-go/holdfast/internal/testkit/openapicheck"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/openapicheck"
 	"github.com/holdfast-go/holdfast/sharding"
 	"github.com/holdfast-go/holdfast/workflow"
 )

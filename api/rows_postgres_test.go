@@ -5,7 +5,7 @@ package api_test
 import (
 	"testing"
 
-	"github.com/holdfast-go/holdfast/internal/testkit/pgtest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/pgtest"
 	"github.com/holdfast-go/holdfast/persistence/journal/postgres"
 	"github.com/holdfast-go/holdfast/persistence/projection"
 )

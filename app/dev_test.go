@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/holdfast-go/holdfast/app"
-	"github.com/holdfast-go/holdfast/internal/testkit/porttest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/porttest"
 )
 
 // fatalVariable holds the text that the nodes of dev pass to log.Fatal during their setup.

@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"github.com/holdfast-go/holdfast/coordinatedshutdown"
-	"github.com/holdfast-go/holdfast/internal/testkit/flagtest"
-	"github.com/holdfast-go/holdfast/internal/testkit/pagetest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/flagtest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/pagetest"
 )
 
 var update = flag.Bool("update", false, "write the tables of the manual")

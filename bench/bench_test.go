@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
-	"github.com/holdfast-go/holdfast/internal/testkit/turns"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/slowtest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/turns"
 )
 
 // TestEveryComparisonRuns keeps the benchmarks from rotting. It looks at no

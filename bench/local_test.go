@@ -11,7 +11,7 @@ import (
 	proto "github.com/asynkron/protoactor-go/actor"
 
 	"github.com/holdfast-go/holdfast"
-	"github.com/holdfast-go/holdfast/internal/testkit/turns"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/turns"
 )
 
 // callers is how many goroutines ask at once in the parallel comparison, each

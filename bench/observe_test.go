@@ -13,7 +13,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/holdfast-go/holdfast"
-	"github.com/holdfast-go/holdfast/internal/testkit/turns"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/turns"
 	"github.com/holdfast-go/holdfast/observe"
 )
 

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-go/holdfast/internal/testkit/turns"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/turns"
 )
 
 func fullPace() turns.Pace { return turns.Pace{Rounds: 9, Turn: 400 * time.Millisecond} }

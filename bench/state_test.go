@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast"
-	"github.com/holdfast-go/holdfast/internal/testkit/turns"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/turns"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal/sqlite"
 	"github.com/holdfast-go/holdfast/sharding"

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/holdfast-go/holdfast/internal/testkit/porttest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/porttest"
 )
 
 // TestDocumentedClientMatchesService runs the commands of the page with npm, compiles its client

@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-go/holdfast/internal/testkit/buildtest"
-	"github.com/holdfast-go/holdfast/internal/testkit/porttest"
-	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/buildtest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/porttest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 )
 

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/holdfast-go/holdfast/internal/testkit/browsertest"
-	"github.com/holdfast-go/holdfast/internal/testkit/porttest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/browsertest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/porttest"
 )
 
 // TestTutorialBankInBrowser uses the API's page before and after the tutorial adds authentication, and then the frontend

@@ -12,7 +12,7 @@ import (
 
 	_ "go.opentelemetry.io/otel/exporters/otlp/otlpmetric/otlpmetrichttp"
 
-	"github.com/holdfast-go/holdfast/internal/testkit/buildtest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/buildtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 )
 

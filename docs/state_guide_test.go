@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/holdfasttest"
-	"github.com/holdfast-go/holdfast/internal/testkit/faulttest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/faulttest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/persistencetest"
 	"github.com/holdfast-go/holdfast/persistence/projection"

@@ -10,7 +10,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/internal/encoding/clip"
 	"github.com/holdfast-go/holdfast/internal/encoding/valuediff"
-	"github.com/holdfast-go/holdfast/internal/sim/rig"
+	"github.com/holdfast-go/holdfast/internal/testkit/rig"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/holdfast-go/holdfast/internal/sim/rig"
+	"github.com/holdfast-go/holdfast/internal/testkit/rig"
 	"github.com/holdfast-go/holdfast/internal/wiring/scheduled"
 	"github.com/holdfast-go/holdfast/sharding"
 )

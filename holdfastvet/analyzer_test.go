@@ -15,7 +15,7 @@ func TestCases(t *testing.T) {
 	}
 	var packages []string
 	for _, name := range []string{"branches", "custom", "determinism", "escapes", "helpers", "retries", "state", "timeouts", "values", "waits"} {
-		packages = append(packages, "./internal/testkit/vetcases/testdata/"+name)
+		packages = append(packages, "./internal/dev/testutil/vetcases/testdata/"+name)
 	}
 	analysistest.Run(t, root, newAnalyzer(), packages...)
 }

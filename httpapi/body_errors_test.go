@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/httpapi"
-	"github.com/holdfast-go/holdfast/internal/testkit/goldentest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/goldentest"
 )
 
 type ownDate struct{ text string }

@@ -13,7 +13,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/cluster/member"
 	"github.com/holdfast-go/holdfast/httpapi"
-	"github.com/holdfast-go/holdfast/internal/testkit/casetest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/casetest"
 )
 
 // The rows come from the behaviour of Akka and Pekko. Other rows of the same

@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"github.com/holdfast-go/holdfast/httpapi"
-	"github.com/holdfast-go/holdfast/internal/testkit/openapicheck"
-	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/openapicheck"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/slowtest"
 )
 
 func TestOpenAPIDocumentIsValid(t *testing.T) {

@@ -17,8 +17,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/certtest"
 	"github.com/holdfast-go/holdfast/internal/input/reload"
-	"github.com/holdfast-go/holdfast/internal/testkit/certtest"
 )
 
 // admitted is the name under which a write is let in, or the code of its refusal.

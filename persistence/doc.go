@@ -174,7 +174,7 @@ package persistence
 //	declaring types      type.go, kind.go, state.go, events.go, bind.go       type, state, bind
 //	running a command    entity.go, change.go, write.go, outcome.go, done.go  persistence, failure, late, done
 //	loading              load*.go, snapshot.go, replays.go, create.go         load_check, replays, create, damage
-//	verifying snapshots  snapshot_trust.go, snapshot_verifier.go              internal/nodetest/updates
+//	verifying snapshots  snapshot_trust.go, snapshot_verifier.go              internal/dev/nodetest/updates
 //	batches, effects     batch*.go, effects.go                                batch*, effects*
 //	rejections           baseline.go                                          baseline
 //	deduplication        dedup*.go, record.go, void.go                        repeat, dedup_nested, record, void
@@ -185,12 +185,12 @@ package persistence
 //	state transfer       transfer.go                                          transfer*
 //	reminders            reminde*.go, internal/reminders                      reminder*
 //	remembered entities  remember.go, internal/remembered                     remember
-//	erasure, retention   erase*.go, retain*.go                                erase, renew*, retain; internal/nodetest/privacy
-//	expiry               expiry*.go, expired.go; internal/record/sweep        internal/nodetest/expiry
+//	erasure, retention   erase*.go, retain*.go                                erase, renew*, retain; internal/dev/nodetest/privacy
+//	expiry               expiry*.go, expired.go; internal/record/sweep        internal/dev/nodetest/expiry
 //	reading histories    history.go, state_at.go, inspect.go, verify.go       state_at, renewed
 //	notifications        appended.go, bell.go                                 projection/poll
 //
-// The planted bugs in internal/sim/mutations_test.go quote lines of this package, and must follow changes to them.
+// The planted bugs in internal/dev/sim/mutations_test.go quote lines of this package, and must follow changes to them.
 
 // Tests for the statements in the package comment:
 //

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/cluster/member"
-	"github.com/holdfast-go/holdfast/internal/testkit/casetest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/casetest"
 )
 
 // The cases in testdata/*.json describe the behaviour of Akka and Pekko. Other cases in

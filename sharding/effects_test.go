@@ -13,7 +13,7 @@ import (
 	"time"
 	"weak"
 
-	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/slowtest"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 

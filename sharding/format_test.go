@@ -9,8 +9,8 @@ import (
 	"os"
 	"testing"
 
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/goldentest"
 	"github.com/holdfast-go/holdfast/internal/protocol/placement"
-	"github.com/holdfast-go/holdfast/internal/testkit/goldentest"
 )
 
 // The hashes that nodes compare must not depend on the version of Go.

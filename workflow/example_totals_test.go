@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/holdfast-go/holdfast/holdfasttest"
-	"github.com/holdfast-go/holdfast/internal/testkit/faulttest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/faulttest"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 

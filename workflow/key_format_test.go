@@ -6,7 +6,7 @@ import (
 	"io"
 	"testing"
 
-	"github.com/holdfast-go/holdfast/internal/testkit/goldentest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/goldentest"
 	"github.com/holdfast-go/holdfast/workflow/internal/history"
 )
 

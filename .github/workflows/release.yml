@@ -19,7 +19,7 @@ jobs:
       - id: list
         shell: bash
         run: |
-          long=$(go run ./internal/testkit/longsteps release | awk '{printf ", \"%s\"", $1}')
+          long=$(go run ./internal/dev/testutil/longsteps release | awk '{printf ", \"%s\"", $1}')
           echo "steps=[\"quick\"$long]" >>"$GITHUB_OUTPUT"
 
   step:

@@ -18,8 +18,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-go/holdfast/internal/testkit/buildtest"
-	"github.com/holdfast-go/holdfast/internal/testkit/pgtest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/buildtest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/pgtest"
 )
 
 var enabled = flag.Bool("measure", false, "run the benchmark, which takes several minutes")

@@ -25,7 +25,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/holdfast-go/holdfast/internal/testkit/porttest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/porttest"
 	"github.com/holdfast-go/holdfast/internal/wait"
 )
 

@@ -11,8 +11,8 @@ import (
 	"github.com/asynkron/protoactor-go/cluster"
 
 	pb "github.com/holdfast-go/holdfast/bench/grains/internal/walletpb"
-	"github.com/holdfast-go/holdfast/internal/testkit/porttest"
-	"github.com/holdfast-go/holdfast/internal/testkit/turns"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/porttest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/turns"
 )
 
 var wallets = cluster.WithKinds(pb.NewWalletKind(func() pb.Wallet { return wallet(os.Getpid()) }, 0))

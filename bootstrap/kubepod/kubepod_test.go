@@ -17,7 +17,7 @@ import (
 	"github.com/holdfast-go/holdfast/bootstrap/platform"
 	"github.com/holdfast-go/holdfast/cluster"
 	"github.com/holdfast-go/holdfast/cluster/member"
-	"github.com/holdfast-go/holdfast/internal/testkit/kubetest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/kubetest"
 )
 
 var _ cluster.Evidence = (*Evidence)(nil)

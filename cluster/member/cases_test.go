@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/holdfast-go/holdfast/cluster/member"
-	"github.com/holdfast-go/holdfast/internal/testkit/casetest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/casetest"
 )
 
 // The cases describe the behaviour of Akka and Pekko. Other cases in the same format

@@ -11,11 +11,11 @@ import (
 
 	"github.com/holdfast-go/holdfast/ecslab/task"
 	"github.com/holdfast-go/holdfast/ecslab/vpc"
-	"github.com/holdfast-go/holdfast/internal/chaos"
-	"github.com/holdfast-go/holdfast/internal/chaos/nemesis"
-	"github.com/holdfast-go/holdfast/internal/chaos/onvpc"
-	"github.com/holdfast-go/holdfast/internal/lab/database"
-	"github.com/holdfast-go/holdfast/internal/lab/fleet"
+	"github.com/holdfast-go/holdfast/internal/dev/chaos"
+	"github.com/holdfast-go/holdfast/internal/dev/chaos/nemesis"
+	"github.com/holdfast-go/holdfast/internal/dev/chaos/onvpc"
+	"github.com/holdfast-go/holdfast/internal/dev/lab/database"
+	"github.com/holdfast-go/holdfast/internal/dev/lab/fleet"
 	"github.com/holdfast-go/holdfast/persistence/journal/open"
 )
 

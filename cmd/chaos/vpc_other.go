@@ -6,8 +6,8 @@ import (
 	"context"
 	"errors"
 
-	"github.com/holdfast-go/holdfast/internal/chaos"
-	"github.com/holdfast-go/holdfast/internal/chaos/nemesis"
+	"github.com/holdfast-go/holdfast/internal/dev/chaos"
+	"github.com/holdfast-go/holdfast/internal/dev/chaos/nemesis"
 )
 
 type vpcFlags struct{}

@@ -8,9 +8,9 @@ import (
 	"net"
 	"sync"
 
-	"github.com/holdfast-go/holdfast/internal/chaos"
-	"github.com/holdfast-go/holdfast/internal/chaos/owners"
-	"github.com/holdfast-go/holdfast/internal/chaos/scenario"
+	"github.com/holdfast-go/holdfast/internal/dev/chaos"
+	"github.com/holdfast-go/holdfast/internal/dev/chaos/owners"
+	"github.com/holdfast-go/holdfast/internal/dev/chaos/scenario"
 	"github.com/holdfast-go/holdfast/persistence/journal/open"
 )
 

@@ -14,8 +14,8 @@ import (
 	"testing"
 
 	"github.com/holdfast-go/holdfast/cmd/internal/demotest"
-	"github.com/holdfast-go/holdfast/internal/testkit/porttest"
-	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/porttest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/slowtest"
 )
 
 func TestDevStartsNodesBehindAFrontDoor(t *testing.T) {

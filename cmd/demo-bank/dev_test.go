@@ -17,7 +17,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/app"
 	"github.com/holdfast-go/holdfast/cmd/internal/demotest"
-	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
 	"github.com/holdfast-go/holdfast/sharding"

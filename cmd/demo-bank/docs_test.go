@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/holdfast-go/holdfast/internal/testkit/flagtest"
-	"github.com/holdfast-go/holdfast/internal/testkit/pagetest"
-	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/flagtest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/pagetest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/slowtest"
 )
 
 var update = flag.Bool("update", false, "write the tables of the manual")

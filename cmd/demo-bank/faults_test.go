@@ -14,8 +14,8 @@ import (
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/app"
 	"github.com/holdfast-go/holdfast/cmd/internal/demotest"
-	"github.com/holdfast-go/holdfast/internal/testkit/porttest"
-	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/porttest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 )
 

@@ -15,9 +15,9 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/cmd/internal/demotest"
-	"github.com/holdfast-go/holdfast/internal/testkit/certtest"
-	"github.com/holdfast-go/holdfast/internal/testkit/porttest"
-	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/certtest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/porttest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 )
 

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/app"
-	"github.com/holdfast-go/holdfast/internal/chaos/owners"
+	"github.com/holdfast-go/holdfast/internal/dev/chaos/owners"
 )
 
 // viewTimeout limits the time to open the view of the statements.

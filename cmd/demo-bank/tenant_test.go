@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"testing"
 
-	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/slowtest"
 )
 
 // The tenant check rejects no request, even of a tenant whose name package api escapes.

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/holdfast-go/holdfast/internal/testkit/browsertest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/browsertest"
 )
 
 // texts is a JavaScript expression for what the log shows.

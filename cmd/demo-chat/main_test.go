@@ -12,8 +12,8 @@ import (
 
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/app"
-	"github.com/holdfast-go/holdfast/internal/testkit/flagtest"
-	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/flagtest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/slowtest"
 )
 
 func TestExitCodes(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/holdfast-go/holdfast/ecslab/lab"
-	"github.com/holdfast-go/holdfast/internal/testkit/buildtest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/buildtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 )
 

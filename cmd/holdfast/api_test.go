@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/holdfast-go/holdfast/httpapi"
-	"github.com/holdfast-go/holdfast/internal/testkit/certtest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/certtest"
 )
 
 // Nodes with dynamic addresses share a certificate that contains only a name.

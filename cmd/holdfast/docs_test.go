@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/holdfast-go/holdfast/internal/testkit/pagetest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/pagetest"
 )
 
 // TestReferenceListsCommandsAndFlags generates the tables of docs/reference/holdfast.md.

@@ -22,7 +22,7 @@ const (
 	// revertTimeout limits the attempts to revert a fault.
 	revertTimeout = 10 * time.Minute
 
-	// ECS Exec does not return a command's exit code, so package internal/chaos/onecs looks for these lines.
+	// ECS Exec does not return a command's exit code, so package internal/dev/chaos/onecs looks for these lines.
 	faultConfirmed = "fault confirmed:"
 	faultReverted  = "fault reverted:"
 )

@@ -15,8 +15,8 @@ import (
 
 	"github.com/holdfast-go/holdfast/cluster/member"
 	"github.com/holdfast-go/holdfast/httpapi"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/slowtest"
 	"github.com/holdfast-go/holdfast/internal/protocol/placement"
-	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
 var update = flag.Bool("update", false, "write what commands print into the pages and transcripts that show it")

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/holdfast-go/holdfast/internal/testkit/pgtest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/pgtest"
 )
 
 func TestReadingLeavesPostgreSQLUnchanged(t *testing.T) {

@@ -8,10 +8,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/slowtest"
 )
 
-const release1 = "../../internal/compat/testdata/release1/"
+const release1 = "../../internal/dev/compat/testdata/release1/"
 
 func mustSucceed(t *testing.T, errs ...error) {
 	t.Helper()

@@ -7,7 +7,7 @@
 //	                                     tells each caller of other tasks
 //
 // The nodes use real discovery and the unmodified SDK, which AWS_ENDPOINT_URL directs to this program.
-// Each run uses a different kind of inconsistency (see internal/testkit/findtest) and a different
+// Each run uses a different kind of inconsistency (see internal/dev/testutil/findtest) and a different
 // number of required contact points.
 //
 // A run passes if exactly one node forms a cluster and every node sees all others as up in its

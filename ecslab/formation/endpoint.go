@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/holdfast-go/holdfast/internal/lab/api"
-	"github.com/holdfast-go/holdfast/internal/testkit/findtest"
+	"github.com/holdfast-go/holdfast/internal/dev/lab/api"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/findtest"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/bootstrap/discovery/ecs"
-	"github.com/holdfast-go/holdfast/internal/testkit/findtest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/findtest"
 )
 
 // ask asks the endpoint by the real discovery and SDK.

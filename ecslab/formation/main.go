@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/ecslab/vpc"
-	"github.com/holdfast-go/holdfast/internal/lab/fleet"
-	"github.com/holdfast-go/holdfast/internal/testkit/findtest"
+	"github.com/holdfast-go/holdfast/internal/dev/lab/fleet"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/findtest"
 )
 
 type options struct {

@@ -10,9 +10,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/holdfast-go/holdfast/internal/lab/fleet"
-	"github.com/holdfast-go/holdfast/internal/lab/management"
-	"github.com/holdfast-go/holdfast/internal/testkit/findtest"
+	"github.com/holdfast-go/holdfast/internal/dev/lab/fleet"
+	"github.com/holdfast-go/holdfast/internal/dev/lab/management"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/findtest"
 	"github.com/holdfast-go/holdfast/internal/wait"
 )
 

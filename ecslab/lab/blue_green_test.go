@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/ecslab/template"
-	"github.com/holdfast-go/holdfast/internal/chaos/load"
+	"github.com/holdfast-go/holdfast/internal/dev/chaos/load"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 )
 

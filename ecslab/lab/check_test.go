@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-go/holdfast/internal/lab/balancer"
+	"github.com/holdfast-go/holdfast/internal/dev/lab/balancer"
 )
 
 // After the load balancer has reset a connection, a new one from the same source port reaches a current target.

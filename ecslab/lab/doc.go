@@ -11,7 +11,7 @@
 // The program must call [Enter] first. [New] builds the network, and [Lab.Run] runs the service until
 // its context is done. All other methods may be called concurrently with Run.
 //
-// The pure packages internal/lab/service and internal/lab/balancer make the decisions of the scheduler and the load
+// The pure packages internal/dev/lab/service and internal/dev/lab/balancer make the decisions of the scheduler and the load
 // balancer. This package provides their clocks, processes and networking. See [The ECS lab compared
 // with AWS] for a comparison with AWS.
 //

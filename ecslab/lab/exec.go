@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/ecslab/vpc"
-	"github.com/holdfast-go/holdfast/internal/lab/service"
+	"github.com/holdfast-go/holdfast/internal/dev/lab/service"
 	"github.com/holdfast-go/holdfast/internal/wait"
 )
 

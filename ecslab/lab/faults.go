@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/ecslab/vpc"
-	"github.com/holdfast-go/holdfast/internal/chaos"
-	"github.com/holdfast-go/holdfast/internal/lab/api"
+	"github.com/holdfast-go/holdfast/internal/dev/chaos"
+	"github.com/holdfast-go/holdfast/internal/dev/lab/api"
 	"github.com/holdfast-go/holdfast/internal/wait"
 )
 

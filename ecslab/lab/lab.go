@@ -21,11 +21,11 @@ import (
 	"github.com/holdfast-go/holdfast/ecslab/task"
 	"github.com/holdfast-go/holdfast/ecslab/template"
 	"github.com/holdfast-go/holdfast/ecslab/vpc"
-	"github.com/holdfast-go/holdfast/internal/lab/api"
-	"github.com/holdfast-go/holdfast/internal/lab/balancer"
-	"github.com/holdfast-go/holdfast/internal/lab/database"
-	"github.com/holdfast-go/holdfast/internal/lab/resolver"
-	"github.com/holdfast-go/holdfast/internal/lab/service"
+	"github.com/holdfast-go/holdfast/internal/dev/lab/api"
+	"github.com/holdfast-go/holdfast/internal/dev/lab/balancer"
+	"github.com/holdfast-go/holdfast/internal/dev/lab/database"
+	"github.com/holdfast-go/holdfast/internal/dev/lab/resolver"
+	"github.com/holdfast-go/holdfast/internal/dev/lab/service"
 	"github.com/holdfast-go/holdfast/internal/wait"
 )
 

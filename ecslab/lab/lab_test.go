@@ -21,11 +21,11 @@ import (
 	"github.com/holdfast-go/holdfast/ecslab/task"
 	"github.com/holdfast-go/holdfast/ecslab/template"
 	"github.com/holdfast-go/holdfast/ecslab/vpc"
-	"github.com/holdfast-go/holdfast/internal/chaos"
-	"github.com/holdfast-go/holdfast/internal/chaos/check"
-	"github.com/holdfast-go/holdfast/internal/chaos/load"
-	"github.com/holdfast-go/holdfast/internal/lab/management"
-	"github.com/holdfast-go/holdfast/internal/testkit/buildtest"
+	"github.com/holdfast-go/holdfast/internal/dev/chaos"
+	"github.com/holdfast-go/holdfast/internal/dev/chaos/check"
+	"github.com/holdfast-go/holdfast/internal/dev/chaos/load"
+	"github.com/holdfast-go/holdfast/internal/dev/lab/management"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/buildtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 )
 

@@ -18,9 +18,9 @@ import (
 
 	"github.com/holdfast-go/holdfast/ecslab/task"
 	"github.com/holdfast-go/holdfast/ecslab/vpc"
-	"github.com/holdfast-go/holdfast/internal/lab/agent"
-	"github.com/holdfast-go/holdfast/internal/lab/api"
-	"github.com/holdfast-go/holdfast/internal/lab/service"
+	"github.com/holdfast-go/holdfast/internal/dev/lab/agent"
+	"github.com/holdfast-go/holdfast/internal/dev/lab/api"
+	"github.com/holdfast-go/holdfast/internal/dev/lab/service"
 	"github.com/holdfast-go/holdfast/internal/wait"
 )
 

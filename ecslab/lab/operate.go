@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/holdfast-go/holdfast/internal/lab/api"
-	"github.com/holdfast-go/holdfast/internal/lab/service"
+	"github.com/holdfast-go/holdfast/internal/dev/lab/api"
+	"github.com/holdfast-go/holdfast/internal/dev/lab/service"
 	"github.com/holdfast-go/holdfast/internal/wait"
 )
 

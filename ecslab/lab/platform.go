@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/ecslab/vpc"
-	"github.com/holdfast-go/holdfast/internal/lab/agent"
-	"github.com/holdfast-go/holdfast/internal/lab/api"
-	"github.com/holdfast-go/holdfast/internal/lab/service"
+	"github.com/holdfast-go/holdfast/internal/dev/lab/agent"
+	"github.com/holdfast-go/holdfast/internal/dev/lab/api"
+	"github.com/holdfast-go/holdfast/internal/dev/lab/service"
 )
 
 // write sets values of files below a directory.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/ecslab/template"
-	"github.com/holdfast-go/holdfast/internal/lab/service"
+	"github.com/holdfast-go/holdfast/internal/dev/lab/service"
 )
 
 // In an outage of the store no node is ready. A service that replaced them would

@@ -13,10 +13,10 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/ecslab/vpc"
-	"github.com/holdfast-go/holdfast/internal/chaos/load"
-	"github.com/holdfast-go/holdfast/internal/lab/balancer"
-	"github.com/holdfast-go/holdfast/internal/lab/management"
-	"github.com/holdfast-go/holdfast/internal/lab/service"
+	"github.com/holdfast-go/holdfast/internal/dev/chaos/load"
+	"github.com/holdfast-go/holdfast/internal/dev/lab/balancer"
+	"github.com/holdfast-go/holdfast/internal/dev/lab/management"
+	"github.com/holdfast-go/holdfast/internal/dev/lab/service"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 )
 

@@ -9,8 +9,8 @@ import (
 	"net/netip"
 
 	"github.com/holdfast-go/holdfast/ecslab/vpc"
-	"github.com/holdfast-go/holdfast/internal/lab/balancer"
-	"github.com/holdfast-go/holdfast/internal/lab/service"
+	"github.com/holdfast-go/holdfast/internal/dev/lab/balancer"
+	"github.com/holdfast-go/holdfast/internal/dev/lab/service"
 )
 
 // Settled returns nil if the deployment is complete, the desired number of tasks is running and

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/holdfast-go/holdfast/internal/lab/api"
+	"github.com/holdfast-go/holdfast/internal/dev/lab/api"
 )
 
 // event is a line of the timeline.

@@ -3,7 +3,7 @@
 //
 //	demo-bank  demo-bank  demo-bank  demo-bank  demo-bank     one task each, three zones
 //	    ▲          ▲          ▲          ▲          ▲         one SQLite file, in memory
-//	    │          └── faults of package internal/chaos/nemesis
+//	    │          └── faults of package internal/dev/chaos/nemesis
 //	    │
 //	light load, and one deposit into each shard that is concerned
 //

@@ -11,9 +11,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/holdfast-go/holdfast/internal/chaos"
-	"github.com/holdfast-go/holdfast/internal/chaos/load"
-	"github.com/holdfast-go/holdfast/internal/lab/fleet"
+	"github.com/holdfast-go/holdfast/internal/dev/chaos"
+	"github.com/holdfast-go/holdfast/internal/dev/chaos/load"
+	"github.com/holdfast-go/holdfast/internal/dev/lab/fleet"
 	"github.com/holdfast-go/holdfast/internal/wait"
 	"github.com/holdfast-go/holdfast/sharding"
 )

@@ -13,7 +13,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/ecslab/task"
 	"github.com/holdfast-go/holdfast/ecslab/vpc"
-	"github.com/holdfast-go/holdfast/internal/lab/fleet"
+	"github.com/holdfast-go/holdfast/internal/dev/lab/fleet"
 )
 
 type options struct {

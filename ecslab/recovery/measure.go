@@ -11,11 +11,11 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/ecslab/vpc"
-	"github.com/holdfast-go/holdfast/internal/chaos/load"
-	"github.com/holdfast-go/holdfast/internal/chaos/nemesis"
-	"github.com/holdfast-go/holdfast/internal/chaos/report"
-	"github.com/holdfast-go/holdfast/internal/lab/database"
-	"github.com/holdfast-go/holdfast/internal/lab/fleet"
+	"github.com/holdfast-go/holdfast/internal/dev/chaos/load"
+	"github.com/holdfast-go/holdfast/internal/dev/chaos/nemesis"
+	"github.com/holdfast-go/holdfast/internal/dev/chaos/report"
+	"github.com/holdfast-go/holdfast/internal/dev/lab/database"
+	"github.com/holdfast-go/holdfast/internal/dev/lab/fleet"
 )
 
 // lab is what all measurements use.

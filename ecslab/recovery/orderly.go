@@ -11,8 +11,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/holdfast-go/holdfast/internal/chaos/report"
-	"github.com/holdfast-go/holdfast/internal/lab/fleet"
+	"github.com/holdfast-go/holdfast/internal/dev/chaos/report"
+	"github.com/holdfast-go/holdfast/internal/dev/lab/fleet"
 	"github.com/holdfast-go/holdfast/internal/wait"
 )
 

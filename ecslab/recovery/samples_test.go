@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-go/holdfast/internal/chaos/load"
+	"github.com/holdfast-go/holdfast/internal/dev/chaos/load"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 

@@ -14,11 +14,11 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/holdfast-go/holdfast/internal/chaos"
-	"github.com/holdfast-go/holdfast/internal/chaos/load"
-	"github.com/holdfast-go/holdfast/internal/chaos/nemesis"
-	"github.com/holdfast-go/holdfast/internal/chaos/report"
-	"github.com/holdfast-go/holdfast/internal/lab/fleet"
+	"github.com/holdfast-go/holdfast/internal/dev/chaos"
+	"github.com/holdfast-go/holdfast/internal/dev/chaos/load"
+	"github.com/holdfast-go/holdfast/internal/dev/chaos/nemesis"
+	"github.com/holdfast-go/holdfast/internal/dev/chaos/report"
+	"github.com/holdfast-go/holdfast/internal/dev/lab/fleet"
 	"github.com/holdfast-go/holdfast/internal/wait"
 )
 

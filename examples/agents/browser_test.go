@@ -21,9 +21,9 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/holdfast-go/holdfast/internal/testkit/browsertest"
-	"github.com/holdfast-go/holdfast/internal/testkit/buildtest"
-	"github.com/holdfast-go/holdfast/internal/testkit/porttest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/browsertest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/buildtest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/porttest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 )
 

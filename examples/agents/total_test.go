@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-go/holdfast/internal/testkit/faulttest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/faulttest"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 

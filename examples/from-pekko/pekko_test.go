@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"github.com/holdfast-go/holdfast"
-	"github.com/holdfast-go/holdfast/internal/testkit/faulttest"
-	"github.com/holdfast-go/holdfast/internal/testkit/pgtest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/faulttest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/pgtest"
 	"github.com/holdfast-go/holdfast/persistence/journal/open"
 	"github.com/holdfast-go/holdfast/persistence/projection"
 	"github.com/holdfast-go/holdfast/sharding"

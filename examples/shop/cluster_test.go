@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"github.com/holdfast-go/holdfast/examples/shop/internal/devqueue"
-	"github.com/holdfast-go/holdfast/internal/testkit/porttest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/porttest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	pb "github.com/holdfast-go/holdfast/examples/wallet/internal/walletpb"
 	"github.com/holdfast-go/holdfast/holdfasttest"
-	"github.com/holdfast-go/holdfast/internal/testkit/faulttest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/faulttest"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 

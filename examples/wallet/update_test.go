@@ -21,8 +21,8 @@ import (
 	"google.golang.org/grpc/resolver/manual"
 
 	pb "github.com/holdfast-go/holdfast/examples/wallet/internal/walletpb"
-	"github.com/holdfast-go/holdfast/internal/testkit/buildtest"
-	"github.com/holdfast-go/holdfast/internal/testkit/porttest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/buildtest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/porttest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/internal/wait"
 )

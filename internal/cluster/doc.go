@@ -265,8 +265,8 @@ package cluster
 //	admin operations     order*.go                                     orders.go              order
 //	leaving              leave.go                                      entry.go, status.go    leave, scalein, paused
 //
-// A new effect needs a case in carryOut, both here and in the simulation, internal/sim/protocol. The planted bugs in
-// internal/sim/mutations_test.go and internal/sim/protocol/mistakes_test.go quote lines of this package and of
+// A new effect needs a case in carryOut, both here and in the simulation, internal/dev/sim/protocol. The planted bugs in
+// internal/dev/sim/mutations_test.go and internal/dev/sim/protocol/mistakes_test.go quote lines of this package and of
 // internal/protocol, and must follow changes to them.
 
 // Tests for the statements in the package comment:

@@ -17,8 +17,8 @@ import (
 
 	"github.com/holdfast-go/holdfast/bootstrap"
 	"github.com/holdfast-go/holdfast/bootstrap/discovery"
-	"github.com/holdfast-go/holdfast/internal/testkit/findtest"
-	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/findtest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/slowtest"
 	"github.com/holdfast-go/holdfast/internal/wait"
 )
 

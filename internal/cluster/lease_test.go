@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/slowtest"
 	"github.com/holdfast-go/holdfast/internal/protocol/generation"
-	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
 // noLease disables the lease on a node.

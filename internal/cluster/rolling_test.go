@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/cluster/member"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/slowtest"
 	"github.com/holdfast-go/holdfast/internal/protocol/placement"
 	"github.com/holdfast-go/holdfast/internal/protocol/table"
-	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
 var draw = flag.Bool("draw", false, "write the picture of a rolling update into docs/explanation")

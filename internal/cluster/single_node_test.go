@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/slowtest"
 	"github.com/holdfast-go/holdfast/internal/protocol/generation"
-	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
 // locks are the locks of a store that is a Witness. Each node counts as a process of its own.

@@ -10,8 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/slowtest"
 	"github.com/holdfast-go/holdfast/internal/protocol/generation"
-	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
 // end waits until a node's membership ends and returns why and when.

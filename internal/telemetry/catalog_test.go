@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/pagetest"
 	"github.com/holdfast-go/holdfast/internal/telemetry"
-	"github.com/holdfast-go/holdfast/internal/testkit/pagetest"
 )
 
 var update = flag.Bool("update", false, "write the table of the manual")

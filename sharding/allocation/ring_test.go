@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/holdfast-go/holdfast/cluster/member"
-	"github.com/holdfast-go/holdfast/internal/testkit/casetest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/casetest"
 )
 
 func TestRingMatchesRows(t *testing.T) {

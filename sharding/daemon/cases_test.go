@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/holdfast-go/holdfast/internal/testkit/casetest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/casetest"
 	"github.com/holdfast-go/holdfast/sharding/daemon"
 )
 

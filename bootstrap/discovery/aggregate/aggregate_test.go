@@ -11,7 +11,7 @@ import (
 	"github.com/holdfast-go/holdfast/bootstrap/discovery"
 	"github.com/holdfast-go/holdfast/bootstrap/discovery/aggregate"
 	"github.com/holdfast-go/holdfast/bootstrap/discovery/static"
-	"github.com/holdfast-go/holdfast/internal/testkit/discoverytest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/discoverytest"
 )
 
 type source func(ctx context.Context) ([]discovery.Target, error)

@@ -16,7 +16,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/bootstrap/discovery"
 	"github.com/holdfast-go/holdfast/bootstrap/discovery/dns"
-	"github.com/holdfast-go/holdfast/internal/testkit/discoverytest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/discoverytest"
 )
 
 // zone is a resolver.

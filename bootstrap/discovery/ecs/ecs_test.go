@@ -23,7 +23,7 @@ import (
 	"github.com/holdfast-go/holdfast/bootstrap/discovery/ecs"
 	"github.com/holdfast-go/holdfast/bootstrap/discovery/static"
 	"github.com/holdfast-go/holdfast/bootstrap/internal/lookup"
-	"github.com/holdfast-go/holdfast/internal/testkit/discoverytest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/discoverytest"
 )
 
 // account is an ECS that holds tasks by service.

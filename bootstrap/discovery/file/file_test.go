@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/holdfast-go/holdfast/bootstrap/discovery"
-	"github.com/holdfast-go/holdfast/internal/testkit/discoverytest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/discoverytest"
 )
 
 func write(t *testing.T, path, text string) {

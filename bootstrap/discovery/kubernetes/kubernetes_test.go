@@ -11,8 +11,8 @@ import (
 
 	"github.com/holdfast-go/holdfast/bootstrap/discovery"
 	"github.com/holdfast-go/holdfast/bootstrap/discovery/kubernetes"
-	"github.com/holdfast-go/holdfast/internal/testkit/discoverytest"
-	"github.com/holdfast-go/holdfast/internal/testkit/kubetest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/discoverytest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/kubetest"
 )
 
 const selector = "app.kubernetes.io/name=bank"

@@ -6,7 +6,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/bootstrap/discovery"
 	"github.com/holdfast-go/holdfast/bootstrap/discovery/static"
-	"github.com/holdfast-go/holdfast/internal/testkit/discoverytest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/discoverytest"
 )
 
 func TestConformance(t *testing.T) {

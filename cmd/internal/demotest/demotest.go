@@ -15,7 +15,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/app"
 	"github.com/holdfast-go/holdfast/internal/cli/interrupt"
-	"github.com/holdfast-go/holdfast/internal/testkit/porttest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/porttest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 )
 

@@ -20,7 +20,7 @@ import (
 	"github.com/holdfast-go/holdfast/ecslab/task"
 	"github.com/holdfast-go/holdfast/ecslab/template"
 	"github.com/holdfast-go/holdfast/ecslab/vpc"
-	"github.com/holdfast-go/holdfast/internal/testkit/buildtest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/buildtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 )
 

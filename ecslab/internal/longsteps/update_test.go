@@ -21,7 +21,7 @@ import (
 	"github.com/holdfast-go/holdfast/ecslab/lab"
 	"github.com/holdfast-go/holdfast/ecslab/task"
 	"github.com/holdfast-go/holdfast/ecslab/template"
-	"github.com/holdfast-go/holdfast/internal/testkit/buildtest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/buildtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 )
 
@@ -34,7 +34,7 @@ func check(t *testing.T, err error) {
 	}
 }
 
-// startLab runs the program internal/compat/replies on PostgreSQL, and returns the directory of its logs.
+// startLab runs the program internal/dev/compat/replies on PostgreSQL, and returns the directory of its logs.
 func startLab(t *testing.T) (l *lab.Lab, logs string) {
 	t.Helper()
 	work, err := os.MkdirTemp("", "longsteps") //nolint:usetesting // the logs must outlive a failed test
@@ -47,7 +47,7 @@ func startLab(t *testing.T) (l *lab.Lab, logs string) {
 		_ = os.RemoveAll(work) // running nodes may still write logs
 	})
 	t.Setenv("CGO_ENABLED", "0")
-	image, err := task.FromBinary(filepath.Join(work, "images"), "replies:1", buildtest.Program(t, "internal/compat/replies"), "serve")
+	image, err := task.FromBinary(filepath.Join(work, "images"), "replies:1", buildtest.Program(t, "internal/dev/compat/replies"), "serve")
 	check(t, err)
 	image.Env = append(image.Env, // as in the Containerfile
 		"HOLDFAST_API_ADDR=0.0.0.0:9001", "HOLDFAST_MANAGEMENT_ADDR=0.0.0.0:9002", "HOLDFAST_CLUSTER_ADDR=0.0.0.0:25520", "HOLDFAST_HEALTHCHECK_ADDR=127.0.0.1:9002")

@@ -20,9 +20,9 @@ import (
 
 	"github.com/holdfast-go/holdfast/ecslab/task"
 	"github.com/holdfast-go/holdfast/ecslab/vpc"
-	"github.com/holdfast-go/holdfast/internal/lab/database"
-	"github.com/holdfast-go/holdfast/internal/lab/fleet"
-	"github.com/holdfast-go/holdfast/internal/testkit/buildtest"
+	"github.com/holdfast-go/holdfast/internal/dev/lab/database"
+	"github.com/holdfast-go/holdfast/internal/dev/lab/fleet"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/buildtest"
 	"github.com/holdfast-go/holdfast/internal/wait"
 )
 

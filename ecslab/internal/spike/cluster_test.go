@@ -21,8 +21,8 @@ import (
 
 	"github.com/holdfast-go/holdfast/ecslab/template"
 	"github.com/holdfast-go/holdfast/ecslab/vpc"
-	"github.com/holdfast-go/holdfast/internal/lab/database"
-	"github.com/holdfast-go/holdfast/internal/lab/fleet"
+	"github.com/holdfast-go/holdfast/internal/dev/lab/database"
+	"github.com/holdfast-go/holdfast/internal/dev/lab/fleet"
 	"github.com/holdfast-go/holdfast/internal/wait"
 )
 

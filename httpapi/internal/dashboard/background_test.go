@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/httpapi"
-	"github.com/holdfast-go/holdfast/internal/testkit/browsertest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/browsertest"
 	"github.com/holdfast-go/holdfast/problems"
 	"github.com/holdfast-go/holdfast/workflow"
 )

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/holdfast-go/holdfast/internal/testkit/browsertest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/browsertest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/sharding"
 )

@@ -38,4 +38,4 @@ package dashboard
 //   - Guarantee 5: TestEntityPage
 
 // TestCostOfPage prints the page's CPU usage. The tests for 2 to 5 need a browser; see
-// internal/testkit/browsertest.
+// internal/dev/testutil/browsertest.

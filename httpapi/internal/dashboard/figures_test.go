@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-go/holdfast/internal/testkit/browsertest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/browsertest"
 )
 
 // TestCostOfPage prints what it costs to open the page and to leave it open:

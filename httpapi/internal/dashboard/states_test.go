@@ -13,8 +13,8 @@ import (
 
 	"github.com/holdfast-go/holdfast/cluster/member"
 	"github.com/holdfast-go/holdfast/httpapi"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/browsertest"
 	"github.com/holdfast-go/holdfast/internal/protocol/placement"
-	"github.com/holdfast-go/holdfast/internal/testkit/browsertest"
 	"github.com/holdfast-go/holdfast/problems"
 )
 

@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"testing"
 
-	"github.com/holdfast-go/holdfast/internal/testkit/browsertest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/browsertest"
 )
 
 func TestResultsAreInWindow(t *testing.T) {

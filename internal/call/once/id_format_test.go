@@ -3,7 +3,7 @@ package once
 import (
 	"testing"
 
-	"github.com/holdfast-go/holdfast/internal/testkit/goldentest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/goldentest"
 )
 
 // Derived IDs and the hashes in a journal must not depend on the version of Go.

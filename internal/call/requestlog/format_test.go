@@ -3,7 +3,7 @@ package requestlog
 import (
 	"testing"
 
-	"github.com/holdfast-go/holdfast/internal/testkit/goldentest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/goldentest"
 )
 
 // The location of a record must not depend on the version of Go.

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// Run it with 'go run ./internal/testkit/provide postgresql'.
+// Run it with 'go run ./internal/dev/testutil/provide postgresql'.
 func TestConcurrentPutsOnPostgreSQL(t *testing.T) {
 	store := (&url.URL{
 		Scheme: "postgres", User: url.UserPassword(os.Getenv("PGUSER"), os.Getenv("PGPASSWORD")),

@@ -14,7 +14,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/internal/call/admission"
 	"github.com/holdfast-go/holdfast/internal/call/requestlog"
-	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/slowtest"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/archive"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"

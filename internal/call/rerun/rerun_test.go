@@ -8,8 +8,8 @@ import (
 
 	"github.com/holdfast-go/holdfast/internal/call/rerun"
 	"github.com/holdfast-go/holdfast/internal/call/scope"
-	"github.com/holdfast-go/holdfast/internal/testkit/goldentest"
-	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/goldentest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/slowtest"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/sharding"
 )

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/goldentest"
 	"github.com/holdfast-go/holdfast/internal/encoding/codec"
-	"github.com/holdfast-go/holdfast/internal/testkit/goldentest"
 )
 
 // Requests are compared by the hash of their encoding, so it must not depend on the version of Go.

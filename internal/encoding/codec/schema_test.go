@@ -8,8 +8,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	pb "github.com/holdfast-go/holdfast/internal/dev/testutil/testpb"
 	"github.com/holdfast-go/holdfast/internal/encoding/codec"
-	pb "github.com/holdfast-go/holdfast/internal/testkit/testpb"
 )
 
 func encodeMessage(tb testing.TB, m proto.Message) []byte {

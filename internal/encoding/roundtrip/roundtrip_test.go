@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/slowtest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/valuetest"
 	"github.com/holdfast-go/holdfast/internal/encoding/roundtrip"
-	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
-	"github.com/holdfast-go/holdfast/internal/testkit/valuetest"
 )
 
 // A value is either rejected, or decodes to itself. Both shortcuts that copy a value

@@ -13,8 +13,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/certtest"
 	"github.com/holdfast-go/holdfast/internal/input/reload"
-	"github.com/holdfast-go/holdfast/internal/testkit/certtest"
 )
 
 // lines is a logger and the lines that it wrote.

@@ -9,8 +9,8 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/goldentest"
 	"github.com/holdfast-go/holdfast/internal/input/spelling"
-	"github.com/holdfast-go/holdfast/internal/testkit/goldentest"
 )
 
 func TestUnseenFindsOnlyInvisibleCharacters(t *testing.T) {

@@ -10,8 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/certtest"
 	"github.com/holdfast-go/holdfast/internal/input/reload"
-	"github.com/holdfast-go/holdfast/internal/testkit/certtest"
 )
 
 func TestExpiringChains(t *testing.T) {

@@ -13,8 +13,8 @@ import (
 	"github.com/aws/smithy-go"
 
 	"github.com/holdfast-go/holdfast/bootstrap/discovery"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/discoverytest"
 	"github.com/holdfast-go/holdfast/internal/platform/cloudmap"
-	"github.com/holdfast-go/holdfast/internal/testkit/discoverytest"
 )
 
 // namespace answers instances by their attributes.

@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/certtest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/kubetest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/slowtest"
 	"github.com/holdfast-go/holdfast/internal/platform/kubeapi"
-	"github.com/holdfast-go/holdfast/internal/testkit/certtest"
-	"github.com/holdfast-go/holdfast/internal/testkit/kubetest"
-	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 )
 

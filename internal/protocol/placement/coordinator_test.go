@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"github.com/holdfast-go/holdfast/cluster/member"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/slowtest"
 	"github.com/holdfast-go/holdfast/internal/protocol/placement"
-	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 )
 
 // mem makes a member named by one letter, so that tables read well.

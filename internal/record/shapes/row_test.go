@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/goldentest"
 	"github.com/holdfast-go/holdfast/internal/encoding/shape"
-	"github.com/holdfast-go/holdfast/internal/testkit/goldentest"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
 )
 

@@ -25,5 +25,5 @@
 //     handled, or while the clocks of the nodes differ.
 //  4. Nothing is called while the node's work is held.
 //
-// Package internal/nodetest/expiry tests these guarantees.
+// Package internal/dev/nodetest/expiry tests these guarantees.
 package sweep

@@ -3,7 +3,7 @@ package recovery
 import (
 	"testing"
 
-	"github.com/holdfast-go/holdfast/internal/testkit/goldentest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/goldentest"
 )
 
 // Providers store the key, so it must not depend on the version of Go.

@@ -16,10 +16,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/slowtest"
 	"github.com/holdfast-go/holdfast/internal/record/bulk"
 	"github.com/holdfast-go/holdfast/internal/record/carry"
 	"github.com/holdfast-go/holdfast/internal/record/mark"
-	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/archive"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"

@@ -15,7 +15,7 @@ import (
 // TestMoveWithPostgreSQL uses the server that PGHOST and PGPORT specify.
 func TestMoveWithPostgreSQL(t *testing.T) {
 	if os.Getenv("PGPORT") == "" {
-		t.Fatal("PGPORT is not set: run this test with 'go run ./internal/testkit/provide postgresql'")
+		t.Fatal("PGPORT is not set: run this test with 'go run ./internal/dev/testutil/provide postgresql'")
 	}
 	server := storeKind{"postgres", func(t *testing.T) archive.Store {
 		s, err := postgres.Open(t.Context(), postgres.Config{URL: "postgres://", Schema: fmt.Sprint("move", rand.Uint64())})

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-go/holdfast/internal/testkit/turns"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/turns"
 )
 
 // BenchmarkBreakdown shows what each part of the typical mix costs the nodes, by removing one part at a time.

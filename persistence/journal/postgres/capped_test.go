@@ -16,9 +16,9 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/ecslab/task"
-	"github.com/holdfast-go/holdfast/internal/testkit/pgtest"
-	"github.com/holdfast-go/holdfast/internal/testkit/porttest"
-	"github.com/holdfast-go/holdfast/internal/testkit/turns"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/pgtest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/porttest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/turns"
 )
 
 // cappedShare is the share of a processor that the server gets in BenchmarkCappedDatabase.

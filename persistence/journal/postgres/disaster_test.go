@@ -17,9 +17,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-go/holdfast/internal/testkit/buildtest"
-	"github.com/holdfast-go/holdfast/internal/testkit/pgtest"
-	"github.com/holdfast-go/holdfast/internal/testkit/porttest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/buildtest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/pgtest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/porttest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 )
 
@@ -38,7 +38,7 @@ type drill struct {
 }
 
 func newDrill(t *testing.T) *drill {
-	d := &drill{t: t, program: buildtest.Program(t, "internal/compat/payouts"), cli: buildtest.Program(t, "cmd/holdfast"), keys: map[string][]string{}}
+	d := &drill{t: t, program: buildtest.Program(t, "internal/dev/compat/payouts"), cli: buildtest.Program(t, "cmd/holdfast"), keys: map[string][]string{}}
 	provider := httptest.NewServer(d)
 	t.Cleanup(provider.Close)
 	d.provider = provider.URL

@@ -12,7 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/holdfast-go/holdfast"
-	"github.com/holdfast-go/holdfast/internal/testkit/patienttest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/patienttest"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal/postgres"
 	"github.com/holdfast-go/holdfast/persistence/persistencetest"

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-go/holdfast/internal/testkit/porttest"
-	"github.com/holdfast-go/holdfast/internal/testkit/turns"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/porttest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/turns"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 )
 

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/certtest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/pgtest"
 	"github.com/holdfast-go/holdfast/internal/record/mark"
-	"github.com/holdfast-go/holdfast/internal/testkit/certtest"
-	"github.com/holdfast-go/holdfast/internal/testkit/pgtest"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/journaltest"
 	"github.com/holdfast-go/holdfast/persistence/journal/postgres"

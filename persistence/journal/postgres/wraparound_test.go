@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/holdfast-go/holdfast/internal/testkit/pgtest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/pgtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/persistence/journal/postgres"
 	"github.com/holdfast-go/holdfast/problems"

@@ -15,9 +15,9 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/cmd/chaos/internal/httpfile"
-	"github.com/holdfast-go/holdfast/internal/chaos"
-	"github.com/holdfast-go/holdfast/internal/chaos/check"
-	"github.com/holdfast-go/holdfast/internal/chaos/load"
+	"github.com/holdfast-go/holdfast/internal/dev/chaos"
+	"github.com/holdfast-go/holdfast/internal/dev/chaos/check"
+	"github.com/holdfast-go/holdfast/internal/dev/chaos/load"
 )
 
 // requestTimeout limits one attempt. A route may take 10 s to start a workflow, and then wait as long for its result.

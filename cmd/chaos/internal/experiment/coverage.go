@@ -5,7 +5,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/holdfast-go/holdfast/internal/chaos/report"
+	"github.com/holdfast-go/holdfast/internal/dev/chaos/report"
 )
 
 // WarningPrefix starts the names of the entries in a result's checks that must be shown next to the verdict.

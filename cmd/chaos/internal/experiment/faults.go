@@ -10,10 +10,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/holdfast-go/holdfast/internal/chaos/check"
-	"github.com/holdfast-go/holdfast/internal/chaos/load"
-	"github.com/holdfast-go/holdfast/internal/chaos/nemesis"
-	"github.com/holdfast-go/holdfast/internal/chaos/report"
+	"github.com/holdfast-go/holdfast/internal/dev/chaos/check"
+	"github.com/holdfast-go/holdfast/internal/dev/chaos/load"
+	"github.com/holdfast-go/holdfast/internal/dev/chaos/nemesis"
+	"github.com/holdfast-go/holdfast/internal/dev/chaos/report"
 	"github.com/holdfast-go/holdfast/internal/wait"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/holdfast-go/holdfast/internal/chaos/report"
+	"github.com/holdfast-go/holdfast/internal/dev/chaos/report"
 )
 
 // maxAttemptsShown limits the attempts that a history keeps of one request. The last one is always among them.

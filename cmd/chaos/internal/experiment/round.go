@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/holdfast-go/holdfast/internal/chaos/check"
+	"github.com/holdfast-go/holdfast/internal/dev/chaos/check"
 	"github.com/holdfast-go/holdfast/internal/wait"
 )
 

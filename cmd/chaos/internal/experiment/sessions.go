@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/holdfast-go/holdfast/cmd/chaos/internal/httpfile"
-	"github.com/holdfast-go/holdfast/internal/chaos/load"
+	"github.com/holdfast-go/holdfast/internal/dev/chaos/load"
 )
 
 const (

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/cmd/chaos/internal/httpfile"
-	"github.com/holdfast-go/holdfast/internal/chaos/check"
-	"github.com/holdfast-go/holdfast/internal/chaos/load"
+	"github.com/holdfast-go/holdfast/internal/dev/chaos/check"
+	"github.com/holdfast-go/holdfast/internal/dev/chaos/load"
 	"github.com/holdfast-go/holdfast/internal/wait"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/cmd/chaos/internal/httpfile"
 	"github.com/holdfast-go/holdfast/cmd/chaos/internal/local"
-	"github.com/holdfast-go/holdfast/internal/chaos/check"
+	"github.com/holdfast-go/holdfast/internal/dev/chaos/check"
 	"github.com/holdfast-go/holdfast/internal/wait"
 )
 

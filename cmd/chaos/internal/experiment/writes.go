@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/holdfast-go/holdfast/internal/chaos/load"
-	"github.com/holdfast-go/holdfast/internal/chaos/report"
+	"github.com/holdfast-go/holdfast/internal/dev/chaos/load"
+	"github.com/holdfast-go/holdfast/internal/dev/chaos/report"
 )
 
 // outcome is the result of a write, as seen by its client. A write has the highest outcome among its attempts, because the rejection

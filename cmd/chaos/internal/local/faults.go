@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/holdfast-go/holdfast/internal/chaos"
+	"github.com/holdfast-go/holdfast/internal/dev/chaos"
 	"github.com/holdfast-go/holdfast/internal/wait"
 )
 

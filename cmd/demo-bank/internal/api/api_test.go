@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/cmd/demo-bank/internal/bank"
-	"github.com/holdfast-go/holdfast/internal/testkit/openapicheck"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/openapicheck"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/holdfast-go/holdfast/internal/testkit/openapicheck"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/openapicheck"
 )
 
 func TestOpenAPIIsValidAndComplete(t *testing.T) {

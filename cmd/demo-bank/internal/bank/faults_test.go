@@ -11,7 +11,7 @@ import (
 	"github.com/holdfast-go/holdfast/cmd/demo-bank/internal/bank"
 	"github.com/holdfast-go/holdfast/cmd/demo-bank/internal/legacy"
 	"github.com/holdfast-go/holdfast/holdfasttest"
-	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/slowtest"
 	"github.com/holdfast-go/holdfast/sharding"
 	"github.com/holdfast-go/holdfast/workflow/workflowtest"
 )

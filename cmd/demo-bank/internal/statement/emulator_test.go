@@ -17,7 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/holdfast-go/holdfast/cmd/demo-bank/internal/bank"
-	"github.com/holdfast-go/holdfast/internal/testkit/projectiontest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/projectiontest"
 	"github.com/holdfast-go/holdfast/persistence/journal/dynamodb"
 	"github.com/holdfast-go/holdfast/persistence/projection"
 )

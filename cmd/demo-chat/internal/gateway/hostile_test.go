@@ -16,8 +16,8 @@ import (
 	"github.com/holdfast-go/holdfast/cmd/demo-chat/internal/gateway"
 	"github.com/holdfast-go/holdfast/cmd/demo-chat/internal/room"
 	"github.com/holdfast-go/holdfast/cmd/demo-chat/internal/token"
-	"github.com/holdfast-go/holdfast/internal/sim/memnet"
-	"github.com/holdfast-go/holdfast/internal/testkit/slowtest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/slowtest"
+	"github.com/holdfast-go/holdfast/internal/testkit/memnet"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 )
 

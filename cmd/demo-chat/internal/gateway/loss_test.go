@@ -7,7 +7,7 @@ import (
 
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/cmd/demo-chat/internal/gateway"
-	"github.com/holdfast-go/holdfast/internal/sim/memnet"
+	"github.com/holdfast-go/holdfast/internal/testkit/memnet"
 )
 
 // A client that resumes on another node receives every line exactly once.

@@ -3,7 +3,7 @@ package gateway
 import (
 	"testing"
 
-	"github.com/holdfast-go/holdfast/internal/testkit/goldentest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/goldentest"
 )
 
 // A name identifies a user, so its normal form must not depend on the version of Go.

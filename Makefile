@@ -64,7 +64,7 @@ picture: need-go ## update the screenshots of the README and the tutorial
 	go test -count=1 -tags browser -run '^TestDashboardReportsKilledNode$$' ./cmd/demo-bank
 	cp .screenshots/dashboard-kill.png docs/dashboard.png
 	go test -count=1 -tags browser -run '^TestTutorialBankInBrowser$$' ./docs
-	cp .screenshots/api-page.png docs/tutorial/api-page.png
+	cp .screenshots/api-page.png docs/api-page.png
 
 observability: need-go ## check dashboard and alerts with promtool
 	@.ci/run observability
@@ -109,7 +109,7 @@ chaos-report: need-go ## replace the manual's chaos results with those of the la
 	@test -f .bin/ci/chaos/passed || { echo "'.ci/run chaos' has not passed in this clone" >&2; exit 1; }
 	rm -f docs/reference/chaos/*.json
 	cp .bin/ci/chaos/*.json docs/reference/chaos
-	go run ./cmd/chaos report docs/reference/chaos --runs --into docs/reference/tested.md
+	go run ./cmd/chaos report docs/reference/chaos --runs --into docs/internals/fault-injection.md
 
 demo: need-go ## start the bank on three nodes of this machine
 	go run ./cmd/demo-bank dev

@@ -77,7 +77,7 @@ func TestStoreOperations(t *testing.T) {
 		t.Run(part, func(t *testing.T) {
 			sample.Select(t)
 			if table := measure(t); !t.Failed() {
-				pagetest.Keep(t, "..", "reference/storage.md", part, table, *update)
+				pagetest.Keep(t, "..", "internals/store-operations.md", part, table, *update)
 			}
 		})
 	}

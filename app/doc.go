@@ -17,7 +17,7 @@
 //	shop --version
 //
 // serve detects ECS and Kubernetes, derives Go's memory limit from the container's, and exits if
-// the node hangs. Its settings are listed in [Command line].
+// the node hangs. Its settings are listed in [Commands].
 //
 // # Where to start
 //
@@ -44,5 +44,5 @@
 // invalid. A node that stops by itself exits with a code from package coordinatedshutdown. Any
 // other failure exits with 1.
 //
-// [Command line]: https://github.com/holdfast-go/holdfast/blob/main/docs/reference/command-line.md
+// [Commands]: https://github.com/holdfast-go/holdfast/blob/main/docs/reference/commands.md
 package app

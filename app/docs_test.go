@@ -29,13 +29,13 @@ func TestReferenceListsFlags(t *testing.T) {
 		}
 		rows = append(rows, []string{pagetest.Code(c.name), c.help, strings.Join(own, " ")})
 	}
-	pagetest.Keep(t, "..", "reference/command-line.md", "serve", flagtest.Table(served), *update)
-	pagetest.Keep(t, "..", "reference/command-line.md", "commands", pagetest.Table(rows...), *update)
+	pagetest.Keep(t, "..", "reference/commands.md", "serve", flagtest.Table(served), *update)
+	pagetest.Keep(t, "..", "reference/commands.md", "commands", pagetest.Table(rows...), *update)
 }
 
 // TestReferenceListsExitCodes compares the table in the reference with the codes.
 func TestReferenceListsExitCodes(t *testing.T) {
-	page, err := os.ReadFile("../docs/reference/command-line.md")
+	page, err := os.ReadFile("../docs/reference/commands.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,5 +1,5 @@
 // Package bench measures Holdfast beside what it is built on, and prints ratios. Run it
-// with "make bench"; [Benchmarks] has the results.
+// with "make bench"; [Measurements] has the results.
 //
 //	BenchmarkRemoteAsk      ask of an entity in another process │ frames on a plain connection
 //	BenchmarkLocalAsk       ask of an entity on this node       │ protoactor's RequestFuture
@@ -27,5 +27,5 @@
 //
 // Other nodes are other processes: this test binary, started again.
 //
-// [Benchmarks]: https://github.com/holdfast-go/holdfast/blob/main/docs/reference/benchmarks.md
+// [Measurements]: https://github.com/holdfast-go/holdfast/blob/main/docs/reference/measurements.md
 package bench

@@ -100,7 +100,7 @@
 // run continues without it and lists it in the log and in [Report.Hung]. Only the
 // goroutines of such tasks can outlive Run.
 //
-// [Compared with Akka and Pekko]: https://github.com/holdfast-go/holdfast/blob/main/docs/how-to/migrate-from-akka.md#differences-in-behavior
+// [Compared with Akka and Pekko]: https://github.com/holdfast-go/holdfast/blob/main/docs/how-to/coming-from-akka.md#differences-in-behavior
 package coordinatedshutdown
 
 // Tests for the statements in the package comment:

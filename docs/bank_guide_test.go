@@ -13,7 +13,7 @@ import (
 	"github.com/holdfast-go/holdfast/workflow"
 )
 
-// This file has the bank of the tutorial, and the workflow that how-to/write-a-workflow.md adds to it.
+// This file has the bank of the tutorial, and the workflow that how-to/workflows.md adds to it.
 
 // Account is the state of an account: the sum of its events.
 type Account struct{ Balance int64 }

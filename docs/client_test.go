@@ -16,7 +16,7 @@ import (
 // TestDocumentedClientMatchesService runs the commands of the page with npm, compiles its client
 // with the types that they make of the seats service, and runs it. The step browser has node.
 func TestDocumentedClientMatchesService(t *testing.T) {
-	text, err := os.ReadFile("reference/http.md")
+	text, err := os.ReadFile("how-to/http.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -36,7 +36,7 @@ func TestDocumentedClientMatchesService(t *testing.T) {
 		return strings.TrimSpace(string(out))
 	}
 	here := strings.NewReplacer("127.0.0.1:8080", addr[0])
-	blocks, _ := fences(t, "reference/http.md", "sh")
+	blocks, _ := fences(t, "how-to/http.md", "sh")
 	run("npm init -y && npm pkg set type=module")
 	run(here.Replace(blocks[0]))
 	client := regexp.MustCompile("(?s)`client.ts`:\n\n```ts\n(.*?)```\n").FindSubmatch(text)

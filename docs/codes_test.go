@@ -21,7 +21,7 @@ func TestErrorCodesTable(t *testing.T) {
 		want[m[1]] = sharding.Code(m[1]).MayHaveRun()
 	}
 
-	page, err := os.ReadFile("reference/entity-types.md")
+	page, err := os.ReadFile("reference/limits-and-errors.md")
 	if err != nil {
 		t.Fatal(err)
 	}

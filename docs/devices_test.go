@@ -12,7 +12,7 @@ import (
 
 func TestDeviceGuide(t *testing.T) {
 	slowtest.Skip(t)
-	blocks, _ := fences(t, "how-to/connect-devices.md", "go")
+	blocks, _ := fences(t, "how-to/websockets.md", "go")
 	dir := t.TempDir()
 	requireThisModule(t, dir)
 	for i, name := range []string{"lock.go", "main.go", "lock_test.go"} {

@@ -74,7 +74,7 @@ func (d *drill) run(script string, want ...string) string {
 // The commands run in the order of the page, without any replacement. TestLossOfRegion repeats the failover with
 // PostgreSQL servers.
 func TestDisasterGuide(t *testing.T) {
-	const page = "how-to/recover-from-a-disaster.md"
+	const page = "how-to/restore-and-move-data.md"
 	type request struct {
 		Refund bool `json:"refund,omitempty"`
 	}
@@ -126,7 +126,7 @@ func TestDisasterGuide(t *testing.T) {
 
 	d.must(node.Shutdown(t.Context()))
 
-	for _, c := range slices.DeleteFunc(commands(t), func(c command) bool { return c.page != page }) {
+	for _, c := range slices.DeleteFunc(commands(t), func(c command) bool { return c.page != page || way(c) != "TestDisasterGuide" }) {
 		switch out := d.run(c.text); {
 		case strings.Contains(c.text, "journal restored sqlite"):
 			d.start("live.db")

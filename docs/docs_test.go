@@ -13,7 +13,7 @@ import (
 	"github.com/holdfast-go/holdfast/internal/dev/testutil/slowtest"
 )
 
-// TestDocumentedSeatExample calls the entity of how-to/write-an-entity.md on a node.
+// TestDocumentedSeatExample calls the entity of how-to/entities.md on a node.
 func TestDocumentedSeatExample(t *testing.T) {
 	slowtest.Skip(t)
 	const (
@@ -61,7 +61,7 @@ func main() {
 `
 		want = "anna <nil>\ntrue false\n <nil>\n <nil>\nanna <nil>\nanna <nil>\n"
 	)
-	programs, _ := fences(t, "how-to/write-an-entity.md", "go")
+	programs, _ := fences(t, "how-to/entities.md", "go")
 	checkFormat(t, programs[0])
 	dir := t.TempDir()
 	args := []string{"run"}

@@ -21,8 +21,7 @@ import (
 	"github.com/holdfast-go/holdfast/workflow/workflowtest"
 )
 
-// This file has the orders and accounts that write-an-entity.md, run-a-transaction.md, separate-tenants.md and
-// test-a-service.md quote.
+// This file has the orders and accounts that entities.md, tenants.md and testing.md quote.
 
 type Order struct {
 	Price          int

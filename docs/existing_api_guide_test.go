@@ -17,7 +17,7 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// This file has the service that how-to/keep-an-existing-api.md quotes.
+// This file has the service that how-to/http.md quotes.
 
 // TopUp is the request POST /cards/7/top-ups?transactionId=t1&amount=50.
 type TopUp struct {

@@ -17,7 +17,7 @@ func TestInstallGuide(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	blocks, _ := fences(t, "how-to/install.md", "sh")
+	blocks, _ := fences(t, "how-to/develop.md", "sh")
 	programs, _ := fences(t, "../README.md", "go")
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "main.go"), []byte(programs[0]), 0o600); err != nil {

@@ -16,7 +16,7 @@ import (
 	"github.com/holdfast-go/holdfast/workflow"
 )
 
-// This file tests the payout of how-to/write-a-workflow.md against simulated providers.
+// This file tests the payout of how-to/workflows.md against simulated providers.
 
 var flags = struct{ Provider string }{"https://provider.test"}
 

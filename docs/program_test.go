@@ -20,10 +20,10 @@ import (
 )
 
 const (
-	tutorial      = "tutorial/02-a-bank.md"
-	workflowGuide = "how-to/write-a-workflow.md"
-	testGuide     = "how-to/test-a-service.md"
-	developGuide  = "how-to/develop-and-debug.md"
+	tutorial      = "tutorial.md"
+	workflowGuide = "how-to/workflows.md"
+	testGuide     = "how-to/testing.md"
+	developGuide  = "how-to/develop.md"
 )
 
 func readPage(t *testing.T, path string) string {

@@ -58,7 +58,7 @@ func (c *receiver) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // machine in the place of the page's.
 func TestDocumentedProgramPushesMetrics(t *testing.T) {
 	slowtest.Skip(t)
-	const page = "how-to/observe.md"
+	const page = "how-to/monitoring.md"
 	text, err := os.ReadFile(page)
 	if err != nil {
 		t.Fatal(err)

@@ -16,7 +16,7 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// This file has the cart that how-to/write-an-entity.md quotes.
+// This file has the cart that how-to/entities.md quotes.
 
 type Cart struct {
 	Items   map[string]int

@@ -119,7 +119,7 @@ func TestReactionGuideKeepsTotal(t *testing.T) {
 
 const customer, price, funds = "anna", 1, 5
 
-// runRecipe runs a recipe of how-to/make-retries-safe.md in Steps whose first result is lost. It passes the number of
+// runRecipe runs a recipe of how-to/retries.md in Steps whose first result is lost. It passes the number of
 // successful workflows to check.
 func runRecipe(t *testing.T, recipe func(context.Context, sharding.Router) error, check func(c *holdfasttest.Cluster, succeeded int), more ...sharding.Entity) {
 	jobs := workflow.New("job", func(ctx context.Context, w *workflow.Run, _ int) (int, error) {

@@ -12,7 +12,7 @@ import (
 	"github.com/holdfast-go/holdfast/workflow"
 )
 
-// This file tests the recipes of docs/how-to/make-retries-safe.md.
+// This file tests the recipes of docs/how-to/retries.md.
 
 // retryOnce runs recipe in a Step whose first attempt calls change and then fails.
 // It passes the workflow's error to check.

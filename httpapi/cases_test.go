@@ -17,7 +17,7 @@ import (
 )
 
 // The rows come from the behaviour of Akka and Pekko. Other rows of the same
-// schema run when HOLDFAST_CASES names their directory. What docs/how-to/migrate-from-akka.md
+// schema run when HOLDFAST_CASES names their directory. What docs/how-to/coming-from-akka.md
 // changes is named where it is asserted.
 
 func readCases(t *testing.T, into any) {
@@ -157,7 +157,7 @@ func TestHealthRouteResponses(t *testing.T) {
 				t.Errorf("got %d %q, want %d %v", status, body, row.Status, row.Body)
 			}
 
-			// docs/how-to/migrate-from-akka.md: 503 unless 500 is asked for
+			// docs/how-to/coming-from-akka.md: 503 unless 500 is asked for
 			want := row.Status
 			if want == http.StatusInternalServerError {
 				want = http.StatusServiceUnavailable
@@ -210,7 +210,7 @@ func TestReadyStatesAreThoseOfTheRows(t *testing.T) {
 			t.Run("parse "+row[0], func(t *testing.T) {
 				got, err := httpapi.ParseStatus(row[0])
 				want := strings.ToLower(row[1])
-				if want == "weaklyup" { // docs/how-to/migrate-from-akka.md: not a status of ours
+				if want == "weaklyup" { // docs/how-to/coming-from-akka.md: not a status of ours
 					want = "error"
 				}
 				if want == "error" != (err != nil) || (err == nil && got.String() != want) {

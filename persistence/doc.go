@@ -133,14 +133,14 @@
 //     guarantee 2. Only the entity that sorts first by type name and ID records the command ID, so a
 //     transaction that reuses the ID with another first entity is not detected, and runs.
 //
-// [Ways to declare a method]: https://github.com/holdfast-go/holdfast/blob/main/docs/reference/entity-types.md#ways-to-declare-a-method
-// [Check a release]: https://github.com/holdfast-go/holdfast/blob/main/docs/how-to/evolve-events.md#check-a-release
-// [Shard moves]: https://github.com/holdfast-go/holdfast/blob/main/docs/reference/moves.md#time-limits
+// [Ways to declare a method]: https://github.com/holdfast-go/holdfast/blob/main/docs/how-to/entities.md#ways-to-declare-a-method
+// [Check a release]: https://github.com/holdfast-go/holdfast/blob/main/docs/how-to/update-a-service.md#check-a-release
+// [Shard moves]: https://github.com/holdfast-go/holdfast/blob/main/docs/internals/shard-moves.md#time-limits
 package persistence
 
 // # Map for maintainers
 //
-// docs/explanation/code-tour.md follows a command through these types.
+// docs/internals/tour-of-the-code.md follows a command through these types.
 //
 //	Type                 One per                 Guarded by                            File
 //	Type, kind           entity type             read-only once a node has started     type.go, kind.go

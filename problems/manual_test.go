@@ -28,7 +28,7 @@ holdfast status
 
 The [dashboard](operate-a-cluster.md), the log, ` + "`/ready`" + ` and the metric ` + "`holdfast_problem`" + ` report the same problems. Alerts and log lines
 include the kind of problem, and this page explains each kind. If no node responds, none is running: check their last log lines
-and [exit codes](../reference/command-line.md#exit-codes).
+and [exit codes](../reference/commands.md#exit-codes).
 
 | level | affected callers |
 |---|---|

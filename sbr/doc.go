@@ -114,8 +114,8 @@
 //
 // The functions share no state. A Resolver is not safe for concurrent use.
 //
-// [Split brain]: https://github.com/holdfast-go/holdfast/blob/main/docs/explanation/split-brain.md
-// [Compared with Akka and Pekko]: https://github.com/holdfast-go/holdfast/blob/main/docs/how-to/migrate-from-akka.md#differences-in-behavior
+// [Split brain]: https://github.com/holdfast-go/holdfast/blob/main/docs/how-to/run-a-cluster.md#split-brain
+// [Compared with Akka and Pekko]: https://github.com/holdfast-go/holdfast/blob/main/docs/how-to/coming-from-akka.md#differences-in-behavior
 package sbr
 
 // Tests for the statements in the package comment:

@@ -22,7 +22,7 @@ type progress struct {
 	Expression string `json:"expression"`
 	Zone       string `json:"zone"`
 	// Cluster is the cluster of the last writer. Older nodes remove this field and the following ones; see
-	// docs/reference/formats.md.
+	// docs/internals/formats.md.
 	Cluster string `json:"cluster,omitempty"`
 	// Upgraded is when a node last found that those fields were missing.
 	Upgraded time.Time `json:"upgraded,omitzero"`

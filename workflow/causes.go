@@ -18,7 +18,7 @@ import (
 
 // The error of a Step is always rebuilt from its record, so the first run and a replay see the same error. For
 // errors.Is and errors.As to work, the record describes the errors that it wrapped. The description is stored
-// as the value of the outcome; see docs/reference/formats.md.
+// as the value of the outcome; see docs/internals/formats.md.
 
 const (
 	// maxCauses limits the wrapped errors that are recorded for a step.

@@ -12,7 +12,7 @@ import (
 	"github.com/holdfast-go/holdfast/workflow/workflowtest"
 )
 
-// This file tests the section "Run branches" of docs/how-to/write-a-workflow.md.
+// This file tests the section "Run branches" of docs/how-to/workflows.md.
 
 type sendFunc func(ctx context.Context, w *workflow.Run, payee string) (string, error)
 

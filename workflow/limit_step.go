@@ -17,7 +17,7 @@ import (
 const (
 	// limitedSuffix follows the name of a step with a Limit in the history until the step has finished. An
 	// older node would run the step without a slot. The suffix makes it block the workflow instead, because
-	// the history does not match its code; see docs/reference/formats.md.
+	// the history does not match its code; see docs/internals/formats.md.
 	limitedSuffix = " [has a workflow.Limit]"
 	// slotLease is how long an attempt may run after its last renewal. It leaves a canceled attempt time to return.
 	slotLease  = limit.ExpireAfter - abandonAfter

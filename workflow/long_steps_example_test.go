@@ -16,7 +16,7 @@ import (
 	"github.com/holdfast-go/holdfast/workflow"
 )
 
-// This file has the code of docs/how-to/run-long-steps.md.
+// This file has the code of docs/how-to/long-steps.md.
 
 type Job struct {
 	Account string
@@ -155,7 +155,8 @@ func TestLongStepsGuide(t *testing.T) {
 
 // The guide shows only code that is in this file.
 func TestLongStepsGuideIsCurrent(t *testing.T) {
-	page := string(must[[]byte](t)(os.ReadFile("../docs/how-to/run-long-steps.md")))
+	page := string(must[[]byte](t)(os.ReadFile("../docs/how-to/long-steps.md")))
+	page, _, _ = strings.Cut(page, "\n## Stream") // package docs tests the rest
 	page += string(must[[]byte](t)(os.ReadFile("../examples/agents/README.md")))
 	source := string(must[[]byte](t)(os.ReadFile("long_steps_example_test.go")))
 	blocks := strings.Split(page, "```go\n")[1:]

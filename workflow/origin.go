@@ -20,7 +20,7 @@ import (
 //
 //	begun{random secret}, begun{derived key, input}, steps, …
 //
-// Older nodes find the same secret and the same key; see docs/reference/formats.md.
+// Older nodes find the same secret and the same key; see docs/internals/formats.md.
 
 // startEvents returns the first events of a workflow.
 func (t *Type[I, O]) startEvents(r persistence.Result[history.History], q opening) []history.Event {

@@ -7,7 +7,7 @@ import (
 )
 
 // A Step runs once after each record of its start, and once more for each retry. Retries are counted in side
-// records (see docs/reference/formats.md). They are stored with the next write, so a crash can lose some.
+// records (see docs/internals/formats.md). They are stored with the next write, so a crash can lose some.
 
 // countRetry records that a Step is about to run again.
 func (x *execution) countRetry(place string) {

@@ -11,7 +11,7 @@ import (
 )
 
 // A workflow runs in the tenant scope of the call that has started it. The scope is stored at the end of
-// begun.Key, which older nodes copy to each round (see docs/reference/formats.md). They could mistake a new
+// begun.Key, which older nodes copy to each round (see docs/internals/formats.md). They could mistake a new
 // field for a renamed one, and refuse to load the workflow.
 
 // keyWith returns the value for begun.Key.

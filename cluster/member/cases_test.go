@@ -14,7 +14,7 @@ import (
 )
 
 // The cases describe the behaviour of Akka and Pekko. Other cases in the same format
-// run when HOLDFAST_CASES names their directory. Where docs/how-to/migrate-from-akka.md deviates, the test
+// run when HOLDFAST_CASES names their directory. Where docs/how-to/coming-from-akka.md deviates, the test
 // says so.
 
 func readCases(t *testing.T, into any) {
@@ -147,7 +147,7 @@ func TestOldestMemberCases(t *testing.T) {
 	checked := 0
 	for _, c := range file.Rows {
 		if c.Op == "exiting_gossip_targets" {
-			continue // docs/how-to/migrate-from-akka.md: there is no gossip to send
+			continue // docs/how-to/coming-from-akka.md: there is no gossip to send
 		}
 		checked++
 		t.Run(c.ID, func(t *testing.T) {

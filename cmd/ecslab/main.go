@@ -8,7 +8,7 @@
 //	sudo ecslab exec -- curl -s http://bank.elb.lab:9001/...
 //	sudo ecslab kill 4f1c
 //
-// See docs/how-to/break-it.md.
+// See docs/internals/fault-injection.md.
 package main
 
 import (

@@ -11,7 +11,7 @@ import (
 	"github.com/holdfast-go/holdfast/internal/dev/testutil/pagetest"
 )
 
-// TestReferenceListsCommandsAndFlags generates the tables of docs/reference/holdfast.md.
+// TestReferenceListsCommandsAndFlags generates the tables of docs/reference/commands.md.
 func TestReferenceListsCommandsAndFlags(t *testing.T) {
 	parser, err := newParser(&commandTree{}, &environment{ctx: context.Background(), stdout: io.Discard, stderr: io.Discard}, func(int) {})
 	if err != nil {
@@ -49,6 +49,6 @@ func TestReferenceListsCommandsAndFlags(t *testing.T) {
 	for _, name := range slices.Sorted(maps.Keys(flags)) {
 		shown = append(shown, flags[name])
 	}
-	pagetest.Keep(t, "../..", "reference/holdfast.md", "commands", pagetest.Table(commands...), *update)
-	pagetest.Keep(t, "../..", "reference/holdfast.md", "flags", pagetest.Table(shown...), *update)
+	pagetest.Keep(t, "../..", "reference/commands.md", "holdfast", pagetest.Table(commands...), *update)
+	pagetest.Keep(t, "../..", "reference/commands.md", "flags", pagetest.Table(shown...), *update)
 }

@@ -38,7 +38,8 @@ func noteViews(e *environment, text string, s open.Store) error {
 			return err
 		}
 	}
-	_, err = fmt.Fprintln(e.stderr, "A view that is built again permanently lacks the events that KeepEvents has deleted. See docs/how-to/move-between-stores.md.")
+	_, err = fmt.Fprintln(e.stderr, "A view that is built again permanently lacks the events that KeepEvents has deleted. "+
+		"See docs/how-to/restore-and-move-data.md.")
 	return err
 }
 

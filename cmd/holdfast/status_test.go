@@ -23,7 +23,7 @@ func TestStatusNamesSteps(t *testing.T) {
 		}},
 		{Node: "node-3", Count: 3, Oldest: []problems.Step{{Type: "job", Attempt: 2, Started: now.Add(-time.Minute)}}},
 	}
-	page, err := os.ReadFile("../../docs/how-to/run-long-steps.md")
+	page, err := os.ReadFile("../../docs/how-to/long-steps.md")
 	if err != nil {
 		t.Fatal(err)
 	}

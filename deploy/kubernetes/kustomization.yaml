@@ -3,7 +3,7 @@
 #   kubectl apply -f deploy/kubernetes/namespace.yaml
 #   kubectl apply -k deploy/kubernetes
 #
-# docs/how-to/deploy-on-kubernetes.md lists what to change for production.
+# docs/how-to/kubernetes.md lists what to change for production.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: bank

@@ -35,7 +35,7 @@ spec:
       containers:
         - name: postgres
           image: postgres:18
-          # During a rollout of five replicas, ten nodes need up to 18 connections each (docs/how-to/use-postgresql.md#connections).
+          # During a rollout of five replicas, ten nodes need up to 18 connections each (docs/how-to/stores.md#connections).
           args: [-c, max_connections=200]
           env:
             - {name: POSTGRES_USER, value: bank}

@@ -104,7 +104,7 @@ func TestBlueGreenGuide(t *testing.T) {
 	waittest.Nil(t, "the service", func() error { return blue.Settled(t.Context()) })
 	s := stacks{t, map[string]*Lab{"bank": blue}, map[string]map[string]string{}}
 
-	guide, err := os.ReadFile("../../docs/how-to/ecs-operate.md")
+	guide, err := os.ReadFile("../../docs/how-to/ecs.md")
 	s.check(err)
 	_, section, _ := strings.Cut(string(guide), "## Blue/green deployments")
 	commands := regexp.MustCompile(`(?m)^deploy/ecs/up bank (.*)`).FindAllStringSubmatch(section, -1)

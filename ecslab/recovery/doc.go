@@ -7,7 +7,7 @@
 //	    │
 //	light load, and one deposit into each shard that is concerned
 //
-// docs/reference/recovery-times.md explains each row, and docs/how-to/break-it.md how to run it.
+// docs/reference/measurements.md explains each row, and docs/internals/fault-injection.md how to run it.
 //
 // The load is an open loop with a constant rate and no retries. Latency is measured from the
 // scheduled time of each request. Requests go to ready nodes, whose readiness is polled every

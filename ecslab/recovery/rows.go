@@ -18,7 +18,7 @@ type row struct {
 	exact bool
 }
 
-// recoveryRows returns the rows of the table in docs/reference/recovery-times.md, with their targets.
+// recoveryRows returns the rows of the table in docs/reference/measurements.md, with their targets.
 func recoveryRows() []row {
 	const ms, s = time.Millisecond, time.Second
 	return []row{

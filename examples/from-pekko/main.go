@@ -1,5 +1,5 @@
 // From-pekko is the Apache Pekko bank in the directory pekko, ported to Holdfast. Its command "import" copies the
-// histories of the accounts from Pekko's journal. It is the example for docs/how-to/migrate-from-akka.md.
+// histories of the accounts from Pekko's journal. It is the example for docs/how-to/coming-from-akka.md.
 package main
 
 import (

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -149,18 +148,5 @@ func TestAdoptKeepsLaterChanges(t *testing.T) {
 	w := Wallet{Imported: true, Balance: 12}
 	if got, err := w.Adopt(5); got != w || err != nil {
 		t.Errorf("got %+v, %v; want %+v", got, err, w)
-	}
-}
-
-func TestGuideQuotesThisExample(t *testing.T) {
-	guide, err := os.ReadFile("../../docs/how-to/import-a-table.md")
-	code, codeErr := os.ReadFile("wallet.go")
-	if err := errors.Join(err, codeErr); err != nil {
-		t.Fatal(err)
-	}
-	for _, rest := range strings.Split(string(guide), "```go\n")[1:] {
-		if block, _, _ := strings.Cut(rest, "```"); !strings.Contains(string(code), block) {
-			t.Errorf("wallet.go does not contain\n%s", block)
-		}
 	}
 }

@@ -182,7 +182,7 @@ func (f *ownerHistory) drawPicture(t *testing.T, nodes []*node) {
 // changes its colour once. The times differ between runs. With -draw it first replaces the picture.
 func checkPicture(t *testing.T, svg string, shards int) {
 	t.Helper()
-	const name = "../../docs/explanation/rolling-update.svg"
+	const name = "../../docs/internals/rolling-update.svg"
 	if *draw {
 		if err := os.WriteFile(name, []byte(svg), 0o644); err != nil {
 			t.Fatal(err)

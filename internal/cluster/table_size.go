@@ -20,7 +20,7 @@ const (
 	// oversizedLogInterval is the minimum time between two errors about one member.
 	oversizedLogInterval = time.Minute
 
-	tableSizeRemedy = "lower Shards of the entity types, which requires stopping all nodes; see docs/reference/cluster-size.md"
+	tableSizeRemedy = "lower Shards of the entity types, which requires stopping all nodes; see docs/how-to/run-a-cluster.md"
 )
 
 // warnAboutLargeTable logs a warning if the table for this node's entity types approaches the limit.

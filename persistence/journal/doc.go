@@ -78,5 +78,5 @@
 //   - [Loader] is for a store that can read a snapshot and its events in one request.
 //   - [IDLister] is needed for the command "holdfast entity list".
 //
-// [Invariants]: https://github.com/holdfast-go/holdfast/blob/main/docs/invariants.md
+// [Invariants]: https://github.com/holdfast-go/holdfast/blob/main/docs/internals/invariants.md
 package journal

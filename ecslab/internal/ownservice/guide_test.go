@@ -67,7 +67,7 @@ func TestOwnServiceOnECS(t *testing.T) {
 	root, err := filepath.Abs("../../..")
 	check(t, err)
 
-	guide, dir := root+"/docs/how-to/test-with-real-faults.md", t.TempDir()
+	guide, dir := root+"/docs/how-to/chaos-tests.md", t.TempDir()
 	t.Chdir(dir)
 	check(t, os.WriteFile("main.go", findInFile(t, root+"/README.md", "(?s)```go\n(.*?)```"), 0o600))
 	check(t, os.WriteFile("chaos.http", findInFile(t, guide, "(?s)```http\n(.*?)```"), 0o600))

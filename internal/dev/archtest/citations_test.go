@@ -30,13 +30,13 @@ func TestMissingProofIsFound(t *testing.T) {
 		"a/doc.go":             file("// 1. It holds (TestItHolds,\n// TestItHoldsTwice, FuzzIt).\n//\n//\tfunc TestYours(t *testing.T)\npackage a"),
 		"a/a_test.go":          file("package a\nfunc TestItHolds(t *testing.T) {}\nfunc FuzzIt(f *testing.F) {}"),
 		"a/a.go":               file("package a // TestNotLookedFor is no citation"),
-		"docs/invariants.md":   file("| I1 | `TestItHolds`, `TestGone` |"),
+		"docs/concepts.md":     file("| I1 | `TestItHolds`, `TestGone` |"),
 		"docs/testdata/old.md": file("TestForgotten"),
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := []string{"a/doc.go names TestItHoldsTwice, which does not exist", "docs/invariants.md names TestGone, which does not exist"}
+	want := []string{"a/doc.go names TestItHoldsTwice, which does not exist", "docs/concepts.md names TestGone, which does not exist"}
 	if !slices.Equal(problems, want) {
 		t.Errorf("got %q, want %q", problems, want)
 	}

@@ -1,4 +1,4 @@
-// Package archtest checks the structure of the module, which docs/explanation/code-tour.md describes.
+// Package archtest checks the structure of the module, which docs/internals/tour-of-the-code.md describes.
 //
 //  1. Every package has a layer, and imports nothing from a higher one (TestEveryPackageKeepsItsLayer).
 //  2. A pure package, or a pure file inside a shell, imports nothing that can do I/O, reads no clock and starts no goroutine.

@@ -13,7 +13,7 @@ import (
 
 // A new directory in internal is a design decision, so the tour of the code must describe it.
 func TestInternalGroups(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/explanation/code-tour.md")
+	page, err := os.ReadFile("../../../docs/internals/tour-of-the-code.md")
 	if err != nil {
 		t.Fatal(err)
 	}

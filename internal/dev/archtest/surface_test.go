@@ -43,10 +43,10 @@ func TestSurfaceViolationsAreFound(t *testing.T) {
 	file := func(text string) *fstest.MapFile { return &fstest.MapFile{Data: []byte(text)} }
 	_, got, err := checkSurface(fstest.MapFS{
 		namesFile:         file("a.Gone\na.Listed\na.Old\nholdfast.Start\n"),
-		"root.go":         file("//\tfunc TestYours(t *testing.T)\n//\n// https://example.com/docs/invariants.md\npackage holdfast\n// TestIt, mutex\nfunc Start() {}"),
+		"root.go":         file("//\tfunc TestYours(t *testing.T)\n//\n// https://example.com/docs/concepts.md\npackage holdfast\n// TestIt, mutex\nfunc Start() {}"),
 		"a/a.go":          file("package a\ntype Old int\ntype T int\nfunc (Old) M() {}\nfunc F() {}\nvar Listed, V, v int"),
 		"a/a_test.go":     file("package a\nfunc Helper() {}"),
-		"a/doc.go":        file("// A mutex makes it safe (TestIt). See docs/invariants.md.\npackage a"),
+		"a/doc.go":        file("// A mutex makes it safe (TestIt). See docs/concepts.md.\npackage a"),
 		"a/internal/b.go": file("// TestIt\npackage b\nfunc F() {}"),
 		"cmd/main.go":     file("// TestIt\npackage main\nfunc F() {}"),
 	})
@@ -60,7 +60,7 @@ func TestSurfaceViolationsAreFound(t *testing.T) {
 		"a.T is a new exported name: unexport it, or add it to " + namesFile,
 		"a.V is a new exported name: unexport it, or add it to " + namesFile,
 		`a/doc.go: the package comment mentions "TestIt": move that below the package clause`,
-		`a/doc.go: the package comment mentions "docs/invariants.md": use a link`,
+		`a/doc.go: the package comment mentions "docs/concepts.md": use a link`,
 		`a/doc.go: the package comment mentions "mutex": move that below the package clause`,
 	}
 	if !slices.Equal(got, want) {

@@ -104,7 +104,7 @@ func requireSnapshotKinds(t *testing.T, url string, histories []*history) {
 
 	type kind struct{ stamped, deleted bool }
 	counts := map[kind]int{}
-	stamp := bytes.Repeat([]byte{0xff}, 6) // the start of the version 2⁴⁸−1; see docs/reference/formats.md
+	stamp := bytes.Repeat([]byte{0xff}, 6) // the start of the version 2⁴⁸−1; see docs/internals/formats.md
 	for _, h := range histories {
 		stream := journal.Stream{Shard: journal.Shard{Type: h.typ, Index: sharding.ShardOf(h.id, historyShards)}, ID: h.id}
 		page, err := store.Read(t.Context(), stream, 0, 1)

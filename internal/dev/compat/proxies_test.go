@@ -54,7 +54,7 @@ type proxies struct {
 // its replacement.
 func (p *proxies) configFromGuide(language string, edits ...string) string {
 	p.t.Helper()
-	page, err := os.ReadFile(filepath.Join(root, "docs/how-to/serve-http.md"))
+	page, err := os.ReadFile(filepath.Join(root, "docs/how-to/http.md"))
 	if err != nil {
 		p.t.Fatal(err)
 	}

@@ -135,7 +135,7 @@ func (r release) settle(t *testing.T, file string) {
 	}
 }
 
-// recordPostgreSQL dumps a bank so that any server takes it, as docs/how-to/use-postgresql.md says.
+// recordPostgreSQL dumps a bank so that any server takes it, as docs/how-to/stores.md says.
 func (r release) recordPostgreSQL(t *testing.T) {
 	t.Helper()
 	store := database(t, *name)

@@ -13,7 +13,7 @@ import (
 
 // Violation is a broken invariant.
 type Violation struct {
-	// Invariant by its name in docs/invariants.md, or "table" for the replicated
+	// Invariant by its name in docs/internals/invariants.md, or "table" for the replicated
 	// table itself.
 	Invariant string
 	Text      string

@@ -48,7 +48,7 @@ func checkRow(c Change) error {
 }
 
 // History checks that a sequence of table changes never gives a shard two owners
-// (invariant I1 in docs/invariants.md). It verifies that:
+// (invariant I1 in docs/internals/invariants.md). It verifies that:
 //
 //   - a shard has only one owner in each epoch;
 //   - a shard gets a new owner only after the previous owner has released the shard or

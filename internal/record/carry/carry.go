@@ -130,7 +130,7 @@ func Read(ctx context.Context, store journal.Streams, st journal.Stream, generat
 }
 
 // siftingPrefix starts the offset of a slice that is passing over imported events. The cutoff and the store's
-// offset follow. See docs/reference/formats.md.
+// offset follow. See docs/internals/formats.md.
 const siftingPrefix = "sifting:"
 
 // SiftingOffset returns the offset of a slice that has passed the imported events up to at. Without a Backlog,

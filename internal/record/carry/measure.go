@@ -30,7 +30,7 @@ type part struct {
 // position has the fields of a stored position that determine its backlog. Package projection writes it.
 type position struct {
 	// Source is the entity type of the events. It is empty if they may be in another journal, or if the
-	// position predates this field; see docs/reference/formats.md.
+	// position predates this field; see docs/internals/formats.md.
 	Source          string
 	Offset          journal.Offset
 	Events, Skipped uint64

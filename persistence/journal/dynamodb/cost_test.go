@@ -9,7 +9,7 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
-const costPage = "../../../docs/reference/storage.md"
+const costPage = "../../../docs/internals/store-operations.md"
 
 func readText(t *testing.T, path string) string {
 	t.Helper()
@@ -67,7 +67,7 @@ func TestCostOfOperations(t *testing.T) {
 	got["Extra for a command ID"] = appended(plain, "keyed", func(a *journal.Append) { a.Command = &journal.Command{ID: fmt.Sprint(a.Expected)} }).minus(base)
 	got["Extra for replacing a snapshot or durable state, per KB of the old one"] = appended(plain, "state", func(a *journal.Append) { a.Forget = true }).minus(base)
 	got["Extra if projections are enabled"] = appended(s, "a", func(*journal.Append) {}).minus(base)
-	got["Extra in a [transaction](../how-to/run-a-transaction.md), per entity"] = cost(func() {
+	got["Extra in a transaction, per entity"] = cost(func() {
 		if err := plain.AppendAtomic(t.Context(), []journal.Append{next("plain"), next("keyed")}); err != nil {
 			t.Fatal(err)
 		}

@@ -167,7 +167,7 @@
 //  7. A node needs no Scan to start or to serve calls. Listing entities and the background search for
 //     reminders do use Scan.
 //
-// [Invariants]: https://github.com/holdfast-go/holdfast/blob/main/docs/invariants.md
+// [Invariants]: https://github.com/holdfast-go/holdfast/blob/main/docs/internals/invariants.md
 package dynamodb
 
 // Tests for the statements in the package comment:

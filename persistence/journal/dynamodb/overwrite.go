@@ -47,7 +47,7 @@ func (s *Store) Overwrite(ctx context.Context, a journal.Append) (uint64, error)
 // was written.
 func (s *Store) overwrite(ctx context.Context, w *writing, last *head) (done bool, err error) {
 	// Check the fence even with FenceAtActivation, because a new owner may not close the item; see
-	// docs/reference/formats.md.
+	// docs/internals/formats.md.
 	if err := s.checkFence(ctx, w.Stream.Shard, w.Token); err != nil {
 		return false, err
 	}

@@ -23,7 +23,7 @@ import (
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 )
 
-// drill follows docs/how-to/recover-from-a-disaster.md with processes of the program payouts. It is also their
+// drill follows docs/how-to/restore-and-move-data.md with processes of the program payouts. It is also their
 // payment provider.
 type drill struct {
 	t                      *testing.T

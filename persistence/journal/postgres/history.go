@@ -87,7 +87,8 @@ func (h *history) checkMoved(ctx context.Context, conn *pgx.Conn) error {
 		return openError(err)
 	}
 	if moved {
-		return fmt.Errorf("%w: they have events of transactions that this server has not reached: see docs/how-to/use-postgresql.md for how to renumber them", ErrMoved)
+		return fmt.Errorf("%w: they have events of transactions that this server has not reached: "+
+			"see docs/how-to/stores.md#move-to-another-server for how to renumber them", ErrMoved)
 	}
 	return nil
 }

@@ -36,7 +36,7 @@ SELECT coalesce(generation, 0), coalesce(owner, ''), voters, coalesce(version, 0
 FROM (SELECT) one LEFT JOIN holdfast.claim ON cluster = $1`
 	// clockMargin allows for differences between the clocks of the nodes.
 	clockMargin = time.Second
-	rewindGuide = "docs/how-to/recover-from-a-disaster.md#restore-under-running-nodes"
+	rewindGuide = "docs/how-to/restore-and-move-data.md#restore-under-running-nodes"
 )
 
 var errRewound = errors.New("the tables were restored, emptied or hidden by row-level security while this node ran")

@@ -26,7 +26,7 @@ import (
 // renumberSQL returns the guide's statement that renumbers the events of a schema after a dump was restored.
 func renumberSQL(tb testing.TB, schema string) string {
 	tb.Helper()
-	page, err := os.ReadFile("../../../docs/how-to/use-postgresql.md")
+	page, err := os.ReadFile("../../../docs/how-to/stores.md")
 	_, statement, _ := strings.Cut(string(page), "```sql\nWITH")
 	statement, _, found := strings.Cut("WITH"+statement, "```")
 	if !found {

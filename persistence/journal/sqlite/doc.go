@@ -100,7 +100,7 @@
 //  8. If the only node of a cluster is killed, its replacement waits for the old session to
 //     expire unless the old process is proven to have exited.
 //
-// [Formats and protocols]: https://github.com/holdfast-go/holdfast/blob/main/docs/reference/formats.md
+// [Formats and protocols]: https://github.com/holdfast-go/holdfast/blob/main/docs/internals/formats.md
 package sqlite
 
 // Tests for the statements in the package comment:

@@ -9,7 +9,7 @@ import (
 )
 
 // Tries describes the attempts of an unfinished Step. It is stored as the value of the step's open record,
-// which older nodes ignore (see docs/reference/formats.md).
+// which older nodes ignore (see docs/internals/formats.md).
 type Tries struct {
 	// N is the number of attempts that have started.
 	N int `json:"attempt,omitempty"`

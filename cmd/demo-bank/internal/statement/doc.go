@@ -19,7 +19,7 @@
 //	while nothing happens, with all 64 slices       about 55 reads a second
 //
 // A single deposit therefore costs 6 writes, and a deposit in a large batch slightly more than 2. The journal
-// has additional costs for projections; see docs/how-to/use-dynamodb.md. With tail=off, the bank has no view.
+// has additional costs for projections; see docs/how-to/stores.md. With tail=off, the bank has no view.
 //
 // The view lags events from other nodes by up to 2 s, or more under load. A partition key holds 10 GB, which
 // limits an account to about 20 million lines.

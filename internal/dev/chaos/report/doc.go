@@ -5,5 +5,5 @@
 // directory holds the requests, one per line, and the statistics as JSON. [Table] builds the published
 // [Chaos results] from the JSON files.
 //
-// [Chaos results]: https://github.com/holdfast-go/holdfast/blob/main/docs/reference/tested.md#chaos-results
+// [Chaos results]: https://github.com/holdfast-go/holdfast/blob/main/docs/internals/fault-injection.md#chaos-results
 package report

@@ -87,7 +87,7 @@ func (s *service) routes(n *holdfast.Node) http.Handler {
 		_, _ = io.WriteString(w, `<!doctype html><title>Orders</title><link rel="icon" href="data:,">`)
 	})
 
-	// This is the recipe in docs/how-to/serve-http.md.
+	// This is the recipe in docs/how-to/http.md.
 	m.Signed(s.flags.Secret).HandleFunc("POST /events", func(w http.ResponseWriter, r *http.Request) {
 		var cents int
 		err := json.NewDecoder(r.Body).Decode(&cents)

@@ -31,7 +31,7 @@ func (c cell) has(prefixes ...string) bool {
 
 // explains reports whether the manual describes an exit as a limit. Add a case only together with that description.
 func (c cell) explains(e exit) bool {
-	// docs/explanation/split-brain.md, "The strategies": a partition of two nodes is an even split, so one of them
+	// docs/how-to/run-a-cluster.md, "Split brain": a partition of two nodes is an even split, so one of them
 	// starts the next generation without the other.
 	return c.has("blip", "pause") && e.members <= 2 && errors.Is(e.err, cluster.ErrSuperseded)
 }

@@ -21,7 +21,7 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// These places can have a wrong result. docs/how-to/use-grpc-and-protobuf.md lists them, and each remedy is a separate
+// These places can have a wrong result. docs/how-to/grpc-and-protobuf.md lists them, and each remedy is a separate
 // place that must always be right.
 const (
 	inSnapshot = "snapshot"         // only check-store fails, because a node replays the events

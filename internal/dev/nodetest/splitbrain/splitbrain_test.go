@@ -77,7 +77,7 @@ const (
 	unexplained  = "unexplained outcome"
 )
 
-// compare checks an outcome against Akka's, and against the rules in docs/explanation/split-brain.md.
+// compare checks an outcome against Akka's, and against the rules in docs/how-to/run-a-cluster.md.
 func (s *scenario) compare(o outcome, store bool) string {
 	var lost, extra []string
 	for _, n := range s.nodes {

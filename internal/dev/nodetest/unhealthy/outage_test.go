@@ -73,7 +73,7 @@ type crashCase struct {
 	wantStates                   bool
 }
 
-// The cases follow "Failures during an outage of the store" in docs/explanation/generations.md.
+// The cases follow "Failures during an outage of the store" in docs/internals/generations.md.
 func TestCrashDuringOutage(t *testing.T) {
 	sample := slowtest.Every(4)
 	half := holdfast.SplitBrain{RequireHalf: true}

@@ -163,8 +163,8 @@ func TestAffectedSteps(t *testing.T) {
 	for file, want := range map[string]string{
 		"CHANGELOG.md":                      "",
 		"README.md":                         "system",
-		"docs/how-to/write-an-entity.md":    "system",
-		"docs/how-to/deploy-on-ecs.md":      "system deploy",
+		"docs/how-to/entities.md":           "system",
+		"docs/how-to/ecs.md":                "system deploy",
 		"go.mod":                            "protoactor system deploy",
 		"node.go":                           "system compat race-all ecs",
 		"internal/wire/sharding.go":         "compat histories chaos",

@@ -15,7 +15,7 @@ import (
 
 const (
 	root  = "../../../../.."
-	guide = root + "/docs/how-to/test-with-real-faults.md"
+	guide = root + "/docs/how-to/chaos-tests.md"
 )
 
 func check(t *testing.T, err error) {

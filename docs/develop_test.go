@@ -23,7 +23,7 @@ func TestDevelopGuide(t *testing.T) {
 	dir := t.TempDir()
 	requireThisModule(t, dir)
 
-	guide := readPage(t, developGuide)
+	guide, _ := cutPage(t, readPage(t, developGuide), "\n## Configure the program\n")
 	payout, _ := cutPage(t, readPage(t, workflowGuide), "\n## Call a real provider\n")
 	writeProgram(t, dir, readPage(t, tutorial)+payout+guide)
 	source := filepath.Join(dir, "payout.go")

@@ -144,7 +144,8 @@ func TestDisasterGuide(t *testing.T) {
 
 	text, err := os.ReadFile(page)
 	d.must(err)
-	for _, inline := range regexp.MustCompile("`(holdfast [^`]+)`").FindAllStringSubmatch(string(text), -1) {
+	restore, _ := cutPage(t, string(text), "\n## Move to another store\n")
+	for _, inline := range regexp.MustCompile("`(holdfast [^`]+)`").FindAllStringSubmatch(restore, -1) {
 		d.run(inline[1])
 	}
 }

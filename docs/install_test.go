@@ -18,6 +18,7 @@ func TestInstallGuide(t *testing.T) {
 		t.Fatal(err)
 	}
 	blocks, _ := fences(t, "how-to/develop.md", "sh")
+	blocks = blocks[len(blocks)-3:]
 	programs, _ := fences(t, "../README.md", "go")
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "main.go"), []byte(programs[0]), 0o600); err != nil {
@@ -42,8 +43,8 @@ func TestInstallGuide(t *testing.T) {
 		` + blocks[1] + blocks[2] + `
 		go build
 		go version -m bank ../bin/holdfast`
-	cmd := exec.CommandContext(t.Context(), "bash", "-c",
-		strings.ReplaceAll(script, "https://git.example.com/holdfast.git", `"file://$SERVER"`))
+	script = strings.NewReplacer("https://git.example.com/holdfast.git", `"file://$SERVER"`, "v0.N.0", "v0.15.0").Replace(script)
+	cmd := exec.CommandContext(t.Context(), "bash", "-c", script)
 	cmd.Dir, cmd.Env = dir, append(os.Environ(), "ROOT="+root, "SERVER="+filepath.Join(dir, "server.git"))
 
 	out, err := cmd.CombinedOutput()

@@ -16,6 +16,15 @@ import (
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 )
 
+func readPage(t *testing.T, path string) string {
+	t.Helper()
+	text, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
 // found waits until a file has a text, and returns its first group.
 func found(t *testing.T, file, pattern string) string {
 	t.Helper()

@@ -26,15 +26,6 @@ const (
 	developGuide  = "how-to/develop.md"
 )
 
-func readPage(t *testing.T, path string) string {
-	t.Helper()
-	text, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(text)
-}
-
 // cutPage returns the text before and after a marker, which must exist.
 func cutPage(t *testing.T, text, marker string) (before, after string) {
 	t.Helper()

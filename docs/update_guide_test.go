@@ -27,7 +27,7 @@ import (
 	"github.com/holdfast-go/holdfast/workflow"
 )
 
-// This file has the code that how-to/update-a-service.md and how-to/operate-a-cluster.md quote.
+// This file has the code that how-to/workflows.md and how-to/operate-a-cluster.md quote.
 
 type customerState struct{ Plan, Country string }
 
@@ -186,7 +186,7 @@ func TestUpdateGuideMovesReminders(t *testing.T) {
 func TestUpdateGuidesQuoteTestedCode(t *testing.T) {
 	squeeze := func(text string) string { return strings.Join(strings.Fields(text), " ") }
 	source := squeeze(string(faulttest.Must(os.ReadFile("update_guide_test.go"))))
-	for page, marker := range map[string]string{"update-a-service.md": "w.Changed(", "operate-a-cluster.md": "func export"} {
+	for page, marker := range map[string]string{"workflows.md": "w.Changed(", "operate-a-cluster.md": "func export"} {
 		blocks, _ := fences(t, "how-to/"+page, "go")
 		i := slices.IndexFunc(blocks, func(b string) bool { return strings.Contains(b, marker) })
 		if i < 0 || !strings.Contains(source, squeeze(blocks[i])) {

@@ -145,6 +145,11 @@ func (b boundField) value(r *http.Request) (string, error) {
 	return value, nil
 }
 
+// isBound reports whether name is the JSON name of a bound field.
+func (rt *route) isBound(name string) bool {
+	return name != "" && slices.ContainsFunc(rt.bound, func(b boundField) bool { return b.name == name })
+}
+
 func (rt *route) takesIfMatch() bool {
 	return slices.ContainsFunc(rt.bound, func(b boundField) bool { return b.source == fromIfMatch })
 }

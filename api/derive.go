@@ -54,6 +54,14 @@ type Options struct {
 	// Query lists the JSON names of the fields that a POST, PUT or PATCH takes from the query
 	// instead of the body. The name "*" selects all fields that a query can hold.
 	Query []string
+	// IgnoreUnknownFields makes a route ignore the fields of a body, a query or a socket's message that its
+	// request type does not have, at any depth. All other checks still apply. Protobuf's opaque messages also
+	// ignore unknown names of enum values. A GET ignores unknown query parameters even without this option.
+	IgnoreUnknownFields bool
+	// IDField is the JSON name of a string or integer field that selects the entity, for the routes of [Handle]
+	// and [HandleFunc] whose pattern has no {id}. A request without a value gets status 422. The value is
+	// treated like {id}, but only after middleware and [Mux.Caller] have run, so they cannot authorize it.
+	IDField string
 	// KeyField is the JSON name of a field, or the name of a wildcard such as "id", whose value is the
 	// idempotency key. The value may be any text. It takes precedence over the Idempotency-Key
 	// header, which applies only if the value is absent or empty. KeyField is for the routes of
@@ -100,8 +108,9 @@ func (m *Mux) WithOptions(o Options) *Mux {
 	n.options = Options{
 		Summary: cmp.Or(o.Summary, old.Summary), Description: cmp.Or(o.Description, old.Description),
 		Location: cmp.Or(o.Location, old.Location), NoStream: o.NoStream || old.NoStream, History: cmp.Or(o.History, old.History),
-		WriteHidesNothing: o.WriteHidesNothing || old.WriteHidesNothing,
-		Statuses:          old.Statuses, Query: old.Query, KeyField: old.KeyField, KeyHeader: old.KeyHeader,
+		WriteHidesNothing: o.WriteHidesNothing || old.WriteHidesNothing, IDField: cmp.Or(o.IDField, old.IDField),
+		IgnoreUnknownFields: o.IgnoreUnknownFields || old.IgnoreUnknownFields,
+		Statuses:            old.Statuses, Query: old.Query, KeyField: old.KeyField, KeyHeader: old.KeyHeader,
 	}
 	if o.Statuses != nil {
 		n.options.Statuses = o.Statuses

@@ -210,6 +210,9 @@ func TestUnfitOptionsPanic(t *testing.T) {
 		"not both":              {api.Options{KeyField: "id", KeyHeader: "X-Id"}, function},
 		"200 to 299":            {api.Options{Statuses: []int{302}}, function},
 		"can choose":            {api.Options{Statuses: []int{200, 201}}, func(m *api.Mux) { api.Handle(m, "POST /{id}", add) }},
+		`no field "cart"`:       {api.Options{IDField: "cart"}, func(m *api.Mux) { api.Handle(m, "POST /", add) }},
+		"IDField must be":       {api.Options{IDField: "twice"}, func(m *api.Mux) { api.Handle(m, "POST /", add) }},
+		"must have {id}":        {api.Options{IDField: "unit"}, func(m *api.Mux) { api.Workflow(m, "/orders", orders) }},
 		"apply only":            {api.Options{KeyField: "id"}, func(m *api.Mux) { api.Workflow(m, "/{id}", orders) }},
 	} {
 		func() {

@@ -65,12 +65,12 @@ func (rt *route) renamePathFields() {
 
 // decodeOpaqueBody is like decodeBody for an opaque message. into points to a pointer to the message.
 func decodeOpaqueBody(w http.ResponseWriter, r *http.Request, body []byte, into any, lenient bool) error {
-	text, err := decodeBody[json.RawMessage](w, r, body, false)
-	if err != nil {
+	var text json.RawMessage
+	if err := decodeBody(w, r, body, &text, false); err != nil {
 		return err
 	}
 
-	err = mergeOpaque(text, into, lenient)
+	err := mergeOpaque(text, into, lenient)
 	if err != nil && isEmptyOpaque(text, reflect.TypeOf(into).Elem()) {
 		return mergeOpaque([]byte("{}"), into, lenient)
 	}

@@ -407,7 +407,7 @@ func decodeRequest(text []byte, t reflect.Type) (any, error) {
 	if string(text) == "null" && jsontype.Nullable(t) {
 		return v.Elem().Interface(), nil
 	}
-	if err := decodeInto(text, v.Interface()); err != nil {
+	if err := decodeInto(text, v.Interface(), false); err != nil {
 		return nil, unprocessable("request-invalid", "request", strings.Replace(ProblemOf(err).Detail, "the body", "the value", 1))
 	}
 	return v.Elem().Interface(), nil

@@ -1,7 +1,6 @@
 package constraints
 
 import (
-	"bytes"
 	"encoding"
 	"encoding/json"
 	"fmt"
@@ -95,7 +94,7 @@ func keywordValue(keyword, kind, text string) (v any, ok bool) {
 		return values, true
 	}
 
-	v, _ = ParseJSON([]byte(text))
+	v, _ = jsontype.Parse([]byte(text))
 	_, ok = v.(json.Number)
 	return v, ok
 }
@@ -144,14 +143,6 @@ func New(request reflect.Type) (*Validator, error) {
 // that paths, queries, validation tags and columns work with every version of Go.
 func HidesFields(t reflect.Type) bool {
 	return jsontype.Implements[json.Unmarshaler](t) || jsontype.Implements[encoding.TextUnmarshaler](t)
-}
-
-// ParseJSON decodes any JSON text without rounding numbers.
-func ParseJSON(text []byte) (v any, ok bool) {
-	dec := json.NewDecoder(bytes.NewReader(text))
-	dec.UseNumber()
-	ok = json.Valid(text) && dec.Decode(&v) == nil
-	return v, ok
 }
 
 // fieldSchema has the constraints of a field.
@@ -230,7 +221,7 @@ type FormValue struct {
 // NewFormValue returns the member that was converted from the given strings.
 func NewFormValue(converted json.RawMessage, texts []string) FormValue {
 	var v FormValue
-	v.value, _ = ParseJSON(converted)
+	v.value, _ = jsontype.Parse(converted)
 	for _, text := range texts {
 		if trimmed := strings.TrimSpace(text); trimmed != "" {
 			v.sent = append(v.sent, trimmed)
@@ -239,7 +230,7 @@ func NewFormValue(converted json.RawMessage, texts []string) FormValue {
 	return v
 }
 
-// Check validates a result of [ParseJSON], whose members may be of type [FormValue]. It uses the JSON because the Go value
+// Check validates a result of [jsontype.Parse], whose members may be of type [FormValue]. It uses the JSON because the Go value
 // does not show which fields were absent.
 func (v *Validator) Check(given any) *Violation { return v.walk(v.request, given, nil) }
 
@@ -285,7 +276,7 @@ func (v *Validator) walkStruct(t reflect.Type, members object, path []string) *V
 			value, sent = converted.value, converted.sent
 		}
 		if text, ok := value.(string); ok && (f.Quoted || kindOf(f.Type) == "number") {
-			value, _ = ParseJSON([]byte(text))
+			value, _ = jsontype.Parse([]byte(text))
 		}
 		var invalid error
 		if schema := v.schemas[fieldKey{t, f.Name}]; schema != nil && value != nil {

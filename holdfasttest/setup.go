@@ -18,7 +18,7 @@ import (
 // both, list them in a function that receives the view from [Env.OpenView], and call it from each Setup.
 type Env struct {
 	// Config is a copy of the configuration for the current run. Setup may modify it, for example to add a
-	// projection to Entities or to set Handler. Changes to Runs, Seed and Setup have no effect.
+	// projection to Entities or to set Handler. Changes to Runs, Seed, Start and Setup have no effect.
 	Config *Config
 
 	deferred []func() error

@@ -189,6 +189,9 @@ func (p *Process) runLifecycle() {
 		if p.life.Err() == nil {
 			p.rig.note("%s %s: %v", p, StartFailed, err)
 		}
+		if e, ok := errors.AsType[*holdfast.StartError](err); ok && e.Step == "configuration" && p.rig.cfg.OnInvalid != nil {
+			p.rig.cfg.OnInvalid(err)
+		}
 		return
 	}
 

@@ -39,6 +39,8 @@ type Config struct {
 	Discovery func(p *Process) discovery.Discovery
 	// Note is told what becomes of nodes and faults, a line at a time. Optional.
 	Note func(text string)
+	// OnInvalid is called if a process fails to start because of its configuration. Optional.
+	OnInvalid func(err error)
 }
 
 // Rig is a cluster with its network, its store and those who start its processes. It

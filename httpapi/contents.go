@@ -134,9 +134,11 @@ type EntityRejection struct {
 	After uint64    `json:"after"`
 	Time  time.Time `json:"time"`
 	// Key is the command's ID or idempotency key.
-	Key  string `json:"key"`
-	Code string `json:"code"`
-	Text string `json:"text"`
+	Key string `json:"key"`
+	// Method is the name of the rejected command. It is empty for a transaction, and if an earlier release has recorded it.
+	Method string `json:"method,omitempty"`
+	Code   string `json:"code"`
+	Text   string `json:"text"`
 	// By is the type and ID of another entity that has rejected the transaction, or "".
 	By string `json:"by,omitempty"`
 }

@@ -125,7 +125,8 @@ func TestHistoryWithKeysAndRejections(t *testing.T) {
 
 		path := entityPath("/history", "pouch", "t/a")
 		in.want(path+"&state=true&until="+times[3], "", 200, `"state":{"json":{"Sum":25}}`)
-		in.want(path, "", 200, `"key":"r3","code":"short","text":"only 25 left"`)
+		in.want(path, "", 200, `"key":"r3","method":"move","code":"short","text":"only 25 left"`)
+		in.want(path+"&state=true&until="+times[0], "", 200, `"state":{"note":"there is no event up to that time`)
 		in.want(path+"&state=true", "", 400, "state requires until")
 
 		// An erasure also removes the old keys, rejections and states.
@@ -262,7 +263,11 @@ func TestPreviewHasNoEffect(t *testing.T) {
 			return nil, nil
 		}, func(persistence.Result[pouch]) empty { return empty{} })
 		persistence.Handle(p.Type, "crash", func(pouch, empty) ([]pouchMove, error) { panic("boom") }, pouch.sum)
-		in := inspect(t, l, b, p.Type)
+		texts := persistence.NewType("text", func(_ int, text string) int { return len(text) })
+		write := func(_, n int) ([]string, error) { return []string{strings.Repeat("x", n)}, nil }
+		persistence.Handle(texts, "write", write, func(n int) string { return strings.Repeat("y", 2*n) })
+		persistence.Handle(texts, "append", write, func(n int) int { return n })
+		in := inspect(t, l, b, p.Type, texts)
 
 		owner, err := seal.Seal(t.Context(), seal.New(seal.InJournal(memory.New()), seal.Config{}), "eve", "plaintext")
 		if err != nil {
@@ -285,6 +290,10 @@ func TestPreviewHasNoEffect(t *testing.T) {
 		for _, path := range []string{previews, "/cluster/entity/calls"} {
 			in.want(path, call("move", `{}`), 422, `\"amount\" is required`)
 			in.want(path, call("move", `{"amount":1001}`), 422, "1001 is greater than 1000")
+			for method, size := range map[string]int{"write": 600_000, "append": 2_000_000} { // a large reply, and a large event
+				body := fmt.Sprintf(`{"type":"text","id":"a","method":%q,"request":%d,"commandId":"c","reason":"r"}`, method, size)
+				in.want(path, body, 413, "text/a", "nothing was written")
+			}
 		}
 
 		if got, _ := in.story("a", ""); got != "1:" || in.started("pouch") != started {

@@ -200,13 +200,13 @@ func (r *historyReader) readRecords(ctx context.Context, first, last uint64) (er
 
 func (r *historyReader) addRecord(c journal.Command) {
 	key, _, _ := strings.Cut(c.ID, "§") // package api appends the scope of a client's key
-	if refusal, by := r.typ.stored.Rejection(r.stream.ID, c); refusal != nil {
+	if refusal, method, by := r.typ.stored.Rejection(r.stream.ID, c); refusal != nil {
 		r.hasRejected = true
 		if q := r.query; !c.Time.Before(q.Since) && (q.Until.IsZero() || !c.Time.After(q.Until)) {
 			text := strings.TrimPrefix(refusal.Text, refusal.Code+": ")
 			text = strings.ToValidUTF8(text[:min(len(text), maxRejectionText)], "")
 			r.page.Rejections = append(r.page.Rejections,
-				httpapi.EntityRejection{After: c.Seq, Time: c.Time.UTC(), Key: key, Code: refusal.Code, Text: text, By: by})
+				httpapi.EntityRejection{After: c.Seq, Time: c.Time.UTC(), Key: key, Method: method, Code: refusal.Code, Text: text, By: by})
 		}
 		return
 	}
@@ -237,6 +237,9 @@ func (r *historyReader) readState(ctx context.Context) error {
 		r.page.State = &httpapi.EntityValue{Note: "the state at that time is unknown, because its events are no longer stored"}
 	case found.Err != nil:
 		r.page.State = &httpapi.EntityValue{Note: "this node cannot rebuild the state: " + found.Err.Error()}
+	case found.Seq == 0:
+		r.page.State = &httpapi.EntityValue{Note: "there is no event up to that time: the entity did not exist yet, " +
+			"or its state is unknown because its imported history starts later"}
 	default:
 		r.page.State = new(r.typ.displayStored(found.State))
 	}

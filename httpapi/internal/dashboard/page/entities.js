@@ -296,7 +296,8 @@ function drawEvents({ events, rejections, deleted, incomplete, start }, end) {
   const line = (at, ...title) => h("p", {}, h("span", {}, ...title), h("time", { class: "quiet", datetime: at }, stamp(at)))
   const drawEvent = (e) => h("li", {}, line(e.time, h("span", { class: "quiet" }, `#${e.seq} `), h("b", {}, e.name), e.version > 1 ? ` v${e.version}` : ""),
     value(e.data, 0), keyLine(e.key))
-  const drawRejection = (r) => h("li", { class: "rejected" }, line(r.time, "Rejected: ", h("b", {}, r.code), r.by ? ` by ${r.by}` : ""),
+  const drawRejection = (r) => h("li", { class: "rejected" }, line(r.time, "Rejected: ", h("b", {}, r.code),
+    r.method ? ` in ${r.method}` : "", r.by ? ` by ${r.by}` : ""),
     r.text && r.text !== r.code && h("pre", { class: "mono" }, r.text), keyLine(r.key))
 
   // The sort is stable, so rejections follow the event whose number they have.

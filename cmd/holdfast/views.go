@@ -61,6 +61,11 @@ func viewListing(views []httpapi.ProjectionStatus) string {
 	var notes strings.Builder
 	for i := range views {
 		v := &views[i]
+		if v.Reaction { // it may be held, and would then look like a view that is being built
+			fmt.Fprintf(&notes, "\n%s is a reaction: see 'holdfast reactions list'.\n", v.Name)
+			continue
+		}
+
 		active, behind := "yes", fmt.Sprint(v.Behind)
 		if v.Active != v.Version {
 			active = fmt.Sprintf("no (v%d)", v.Active)
@@ -74,10 +79,6 @@ func viewListing(views []httpapi.ProjectionStatus) string {
 
 		lag := (time.Duration(v.LagMs) * time.Millisecond).Round(100 * time.Millisecond)
 		t = append(t, []string{viewName(v), v.EntityType, active, behind, lag.String(), fmt.Sprint(v.Skipped), viewState(v)})
-		if v.Reaction {
-			fmt.Fprintf(&notes, "\n%s is a reaction: see 'holdfast reactions list'.\n", v.Name)
-			continue
-		}
 		notes.WriteString(viewNotes(v))
 	}
 	return t.String() + notes.String()

@@ -122,6 +122,14 @@ func TestViewStateShowsProgress(t *testing.T) {
 	}
 }
 
+// A held reaction makes no progress, and must not look like a view that is being built.
+func TestViewListingOmitsReactions(t *testing.T) {
+	got := viewListing([]httpapi.ProjectionStatus{{Name: "mail", Reaction: true, Building: &httpapi.ProjectionProgress{Total: 1000}}})
+	if strings.Contains(got, "building") || !strings.Contains(got, "mail is a reaction") {
+		t.Errorf("got %q, want only a note", got)
+	}
+}
+
 // After a restore, valid events conflict with the rows of lost ones. Skipping them would lose more data.
 func TestViewNotesRecommendRebuildFirst(t *testing.T) {
 	got := viewNotes(&httpapi.ProjectionStatus{

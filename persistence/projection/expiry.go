@@ -21,11 +21,23 @@ var (
 // work with the expiry of its source.
 func (eng *engine) delayDeletions(sweeps *sweep.Node, name string) error {
 	p := sweep.Projection{Name: fmt.Sprintf("view %q (version %d)", name, eng.cfg.Version), NeedsHistory: !eng.cfg.AllowGaps}
+	p.Invalidate = eng.invalidate
 	if eng.reaction != nil {
 		p = sweep.Projection{Name: fmt.Sprintf("reaction %q", name), HasSent: eng.reaction.hasSent}
 	}
 	p.Unhandled = eng.unhandled
 	return sweeps.Add(eng.cfg.Source.Name(), p)
+}
+
+// invalidate implements sweep.Projection.Invalidate.
+func (eng *engine) invalidate(ctx context.Context, slice int) error {
+	key := Key{eng.cfg.Name, eng.cfg.Version, slice}
+	row, err := eng.rowOf(ctx, key)
+	if err != nil || row.Defect == replaced {
+		return err
+	}
+	row.Key = key
+	return eng.setDefect(ctx, &row, replaced)
 }
 
 // hasSent reports whether a command results from the handling of an event. Derived command IDs contain the event's key.

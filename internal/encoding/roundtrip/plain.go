@@ -30,6 +30,16 @@ func (t *Type) Copy(c Codec, v any, limit int) (copied any, size int, ok bool) {
 	return t.copyInspected(v, in), in.size, true
 }
 
+// MinSize returns a lower bound for the size of the encoding of v, without encoding it. It is 0 if the codec is not the
+// default or the type is not plain.
+func (t *Type) MinSize(c Codec, v any) int {
+	var in inspection
+	if c == nil && t.plain && reflect.TypeOf(v) == t.typ {
+		in.inspect(t, reflect.ValueOf(v), 0)
+	}
+	return in.minSize
+}
+
 func (t *Type) inspectValue(c Codec, v any) (in inspection, ok bool) {
 	if c != nil || !t.plain || reflect.TypeOf(v) != t.typ {
 		return in, false
@@ -66,6 +76,8 @@ func (t *Type) copyInspected(v any, in inspection) any {
 // inspection collects what inspect has found out about a value.
 type inspection struct {
 	size int
+	// minSize counts the bytes of strings and the elements of slices.
+	minSize int
 	// needsCopy is set if the value refers to mutable memory, or contains a time
 	// that is not in its decoded form.
 	needsCopy bool
@@ -80,6 +92,7 @@ func (in *inspection) inspect(t *Type, v reflect.Value, depth int) bool {
 	switch v.Kind() {
 	case reflect.String:
 		in.size += v.Len()
+		in.minSize += v.Len()
 		return utf8.ValidString(v.String())
 	case reflect.Float32, reflect.Float64:
 		f := v.Float()
@@ -93,6 +106,9 @@ func (in *inspection) inspect(t *Type, v reflect.Value, depth int) bool {
 		in.needsCopy = true
 		return !isNil(v.Elem()) && in.inspect(t.elem, v.Elem(), depth+1) // JSON has only one null
 	case reflect.Slice, reflect.Array:
+		if v.Kind() == reflect.Slice { // an array may be omitted
+			in.minSize += v.Len()
+		}
 		in.needsCopy = in.needsCopy || (v.Kind() == reflect.Slice && !v.IsNil())
 		if t.elem.fixed {
 			each := t.elem.size

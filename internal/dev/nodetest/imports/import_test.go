@@ -179,7 +179,7 @@ func TestImportRejectsEntity(t *testing.T) {
 		}{
 			{history("live", 3), "other-events"},
 			{history("diverged", 3), "its event 2"},
-			{history("erased", 5), "erased"},
+			{history("erased", 5), "other-events"},
 			{changed("value", func(r *record) { r.Events = []posted{{2}} }), "its event 2"},
 			{changed("time", func(r *record) { r.Time = r.Time.Add(1) }), "its event 2"},
 			{changed("panic", func(r *record) { r.Events = []posted{{13}} }), "makes Apply panic"},
@@ -188,6 +188,8 @@ func TestImportRejectsEntity(t *testing.T) {
 			{changed("future", func(r *record) { r.Time = time.Now().Add(time.Hour) }), "in the future"},
 			{changed("twice", func(r *record) { r.Seq = 1 }), "sort the records"},
 			{changed("late-start", func(r *record) { r.Start = true }), "only the first"},
+			{changed("gap", func(r *record) { r.Seq = 3 }), "it follows record 1"},
+			{[]record{{ID: "old-start", Seq: 10, Time: past, Start: true}, {ID: "old-start", Seq: 21, Time: past}}, "it follows record 10"},
 			{history("truncated", 3)[1:], "earlier records are missing"},
 			{history("nul\x00", 1), "U+0000"},
 		} {
@@ -212,13 +214,16 @@ func TestImportStopsAfterManyRejections(t *testing.T) {
 	b.run(t, func(c *holdfasttest.Cluster) {
 		_, err := persistence.Import(c.Context(), c, b.accounts, func(yield func(record, error) bool) {
 			for i := 0; ; i++ {
-				if !yield(record{ID: fmt.Sprint(i)}, nil) {
+				if !yield(record{ID: fmt.Sprint(i), Seq: 2, Time: past}, nil) {
 					return
 				}
 			}
 		})
 		if err == nil || !strings.Contains(err.Error(), "stopped after 100") {
 			c.Errorf("got %v, want a stop", err)
+		}
+		if n := strings.Count(fmt.Sprint(err), "sort the records"); n != 1 {
+			c.Errorf("the error has the remedy %d times, want 1: %v", n, err)
 		}
 	})
 }

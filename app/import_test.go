@@ -33,7 +33,8 @@ func TestImportCommand(t *testing.T) {
 	}
 	importSnapshot := func(ctx context.Context, node *holdfast.Node, _ io.Writer) error {
 		_, err := persistence.Import(ctx, node, counters, func(yield func(persistence.Imported[int], error) bool) {
-			yield(persistence.Imported[int]{ID: "a", Seq: uint64(flags.Snapshot), Time: time.Unix(1, 0), Events: []int{flags.Snapshot}, Start: true}, nil)
+			n := flags.Snapshot
+			yield(persistence.Imported[int]{ID: "a", Seq: uint64(n), Time: time.Unix(1, 0), Events: []int{n}, Start: true}, nil)
 		})
 		return err
 	}

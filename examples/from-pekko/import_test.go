@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fxamacker/cbor/v2"
+
 	"github.com/holdfast-go/holdfast/holdfasttest"
 	"github.com/holdfast-go/holdfast/internal/dev/testutil/faulttest"
 	"github.com/holdfast-go/holdfast/persistence"
@@ -21,9 +23,10 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// report holds an account's balance and statement according to the Pekko service.
+// report holds an account's balance, address and statement according to the Pekko service.
 type report struct {
 	Balance int64
+	Address string
 	Lines   []struct {
 		Seq int
 		Line
@@ -38,7 +41,11 @@ func readReports(path string) (reports map[string]report) {
 }
 
 // compare checks an account and its statement against Pekko's report.
-func (want report) compare(tb testing.TB, id string, account Account, lines []Line) {
+func (want report) compare(tb testing.TB, id string, account Account, holder Customer, lines []Line) {
+	if holder.Address != want.Address {
+		tb.Errorf("%s: got the address %q, want %q", id, holder.Address, want.Address)
+	}
+
 	var sum int64
 	for _, l := range lines {
 		sum += l.Cents
@@ -69,28 +76,32 @@ func openDump(ctx context.Context, dir string) *sql.DB {
 		CREATE TABLE public.event_journal (ordering, persistence_id, sequence_number, deleted, writer, write_timestamp, adapter_manifest,
 			event_ser_id, event_ser_manifest, event_payload, meta_ser_id, meta_ser_manifest, meta_payload);
 		CREATE TABLE public.snapshot (persistence_id, sequence_number, created, snapshot_ser_id, snapshot_ser_manifest, snapshot_payload,
-			meta_ser_id, meta_ser_manifest, meta_payload);`+dump))
+			meta_ser_id, meta_ser_manifest, meta_payload);
+		CREATE TABLE public.durable_state (global_offset, persistence_id, revision, state_payload, state_serial_id, state_serial_manifest,
+			tag, state_timestamp);`+dump))
 	return source
 }
 
 func TestImportEqualsPekko(t *testing.T) {
 	reports := readReports("testdata/report.json")
 	var statements *projection.Projection[Event, *sql.Tx]
-	cfg := holdfasttest.Config{Runs: 1, Nodes: 1, Setup: func(ctx context.Context, env *holdfasttest.Env) error {
-		time.Sleep(time.Until(reports["a0"].Lines[0].Time) + time.Hour) // virtual time starts before the dump
+	cfg := holdfasttest.Config{Runs: 1, Nodes: 1, Start: reports["a0"].Lines[0].Time.Add(time.Hour)}
+	cfg.Setup = func(ctx context.Context, env *holdfasttest.Env) error {
 		opened, view, err := env.OpenView(ctx)
 		statements = newStatements(view)
-		db, env.Config.Entities = opened, []sharding.Entity{accounts, transfers, statements}
+		db, env.Config.Entities = opened, []sharding.Entity{accounts, customers, transfers, statements}
 		return err
-	}}
+	}
 
 	holdfasttest.Run(t, cfg, func(c *holdfasttest.Cluster) {
 		ctx, node := c.Context(), c.Node(0)
 		source := openDump(ctx, c.TempDir())
 		defer func() { _ = source.Close() }()
-		for _, want := range []int64{49, 0} {
-			if added, err := persistence.Import(ctx, c, accounts, readPekko(ctx, source)); added != want || err != nil {
-				c.Fatalf("added %d events, %v, want %d", added, err, want)
+		for _, isFirst := range []bool{true, false} {
+			events := faulttest.Must(persistence.Import(ctx, c, accounts, read(ctx, source, selectAccounts, nil, convertAccount)))
+			states := faulttest.Must(persistence.Import(ctx, c, customers, read(ctx, source, selectCustomers, nil, convertCustomer)))
+			if (events > 0) != isFirst || (states > 0) != isFirst {
+				c.Fatalf("added %d events and %d states; the first import: %v", events, states, isFirst)
 			}
 		}
 
@@ -98,7 +109,8 @@ func TestImportEqualsPekko(t *testing.T) {
 			if err := statements.Await(ctx, node, id); err != nil {
 				c.Fatal(err)
 			}
-			want.compare(c, id, faulttest.Must(balance.Ask(ctx, c, id, struct{}{})), faulttest.Must(statement(ctx, c, id, struct{}{})))
+			account, holder := faulttest.Must(balance.Ask(ctx, c, id, struct{}{})), faulttest.Must(profile.Ask(ctx, c, id, struct{}{}))
+			want.compare(c, id, account, holder, faulttest.Must(statement(ctx, c, id, struct{}{})))
 		}
 
 		// The imported accounts are ordinary ones.
@@ -112,24 +124,26 @@ func TestImportEqualsPekko(t *testing.T) {
 }
 
 func TestConvert(t *testing.T) {
+	encode := func(fields map[string]any) []byte { return faulttest.Must(cbor.Marshal(fields)) }
 	var compressed bytes.Buffer
 	w := gzip.NewWriter(&compressed)
-	faulttest.Must(w.Write([]byte(`{"cents":7,"text":"large"}`)))
+	faulttest.Must(w.Write(encode(map[string]any{"cents": 7, "text": "large"})))
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}
 
 	for _, tt := range []struct {
-		manifest, payload string
-		want              Event // nil for an error
+		manifest string
+		payload  []byte
+		want     Event // nil for an error
 	}{
-		{"Account$Withdrawn", compressed.String(), Withdrawn{7, "large"}},
-		{"Account$Credited", `{"euros":1.15,"text":""}`, Deposited{Cents: 115}},
-		{"Account$Credited", `{"euros":1.155,"text":""}`, nil},
-		{"Account$Deposited", `{"cents":1,"currency":"USD"}`, nil},
-		{"Account$Closed", `{}`, nil},
+		{"Account$Withdrawn#2", compressed.Bytes(), Withdrawn{7, "large"}},
+		{"Account$Withdrawn", encode(map[string]any{"cents": 3, "purpose": "rent"}), Withdrawn{3, "rent"}},
+		{"Account$Credited", encode(map[string]any{"euros": 2, "text": ""}), Deposited{Cents: 200}},
+		{"Account$Deposited", encode(map[string]any{"cents": 1, "currency": "USD"}), nil},
+		{"Account$Closed", encode(nil), nil},
 	} {
-		if got, err := convert(tt.manifest, []byte(tt.payload)); (err != nil) != (tt.want == nil) || (err == nil && got != tt.want) {
+		if got, err := convertAccount(tt.manifest, tt.payload); (err != nil) != (tt.want == nil) || (err == nil && got != tt.want) {
 			t.Errorf("%s %q: got %v, %v, want %v", tt.manifest, tt.payload, got, err, tt.want)
 		}
 	}

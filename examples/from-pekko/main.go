@@ -1,5 +1,5 @@
 // From-pekko is the Apache Pekko bank in the directory pekko, ported to Holdfast. Its command "import" copies the
-// histories of the accounts from Pekko's journal. It is the example for docs/how-to/coming-from-akka.md.
+// accounts and customers from Pekko's journal. It is the example for docs/how-to/coming-from-akka.md.
 package main
 
 import (
@@ -12,17 +12,19 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-const cluster = "ledger"
+func main() { program().Main() }
 
-func main() {
-	var importing importCmd
-	cfg := holdfast.Config{Cluster: cluster, HTTP: &holdfast.HTTP{Handler: routes}}
+func program() app.Program {
+	cfg := holdfast.Config{Cluster: "ledger", HTTP: &holdfast.HTTP{Handler: routes}}
 	cfg.Management.AllowEntityCalls = true // for the method "correct"
-	app.Program{
-		Config:   cfg,
-		Setup:    setUp,
-		Commands: []app.Command{{Name: "import", Help: "Import the accounts from Pekko's journal.", Flags: &importing, Run: importing.run}},
-	}.Main()
+	importing := &importCmd{}
+	return app.Program{
+		Config: cfg,
+		Setup:  setUp,
+		Commands: []app.Command{
+			{Name: "import", Help: "Import Pekko's journal.", Flags: importing, Import: importing.run},
+		},
+	}
 }
 
 func setUp(ctx context.Context, env *app.Env) error {
@@ -31,7 +33,7 @@ func setUp(ctx context.Context, env *app.Env) error {
 		return err
 	}
 	db = opened
-	env.Config.Entities = []sharding.Entity{accounts, transfers, newStatements(view)}
+	env.Config.Entities = []sharding.Entity{accounts, customers, transfers, newStatements(view)}
 	return nil
 }
 
@@ -41,6 +43,8 @@ func routes(node *holdfast.Node) http.Handler {
 	api.Handle(m, "POST /accounts/{id}/deposits", deposit)
 	api.Handle(m, "POST /accounts/{id}/withdrawals", withdraw)
 	api.HandleFunc(m, "GET /accounts/{id}/statement", statement)
+	api.Handle(m, "GET /customers/{id}", profile)
+	api.Handle(m, "PUT /customers/{id}", move)
 	api.Workflow(m, "/transfers/{id}", transfers)
 	return m
 }

@@ -31,6 +31,10 @@ func newStatements(view *projection.SQL) *projection.Projection[Event, *sql.Tx] 
 				e.Entity, e.Seq, e.Time.UTC(), entry.Cents, entry.Text)
 			return err
 		},
+		Reset: func(ctx context.Context, tx *sql.Tx) error {
+			_, err := tx.ExecContext(ctx, `DELETE FROM statement`)
+			return err
+		},
 	})
 }
 

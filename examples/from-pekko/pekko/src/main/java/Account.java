@@ -1,4 +1,5 @@
-import java.math.BigDecimal;
+import com.fasterxml.jackson.databind.JsonNode;
+import com.fasterxml.jackson.databind.node.ObjectNode;
 import org.apache.pekko.actor.typed.ActorRef;
 import org.apache.pekko.pattern.StatusReply;
 import org.apache.pekko.persistence.typed.EventAdapter;
@@ -9,6 +10,7 @@ import org.apache.pekko.persistence.typed.javadsl.Effect;
 import org.apache.pekko.persistence.typed.javadsl.EventHandler;
 import org.apache.pekko.persistence.typed.javadsl.EventSourcedBehavior;
 import org.apache.pekko.persistence.typed.javadsl.RetentionCriteria;
+import org.apache.pekko.serialization.jackson.JacksonMigration;
 
 /** A bank account whose amounts are in cents. */
 public final class Account extends EventSourcedBehavior<Account.Command, Account.Event, Account.State> {
@@ -24,8 +26,22 @@ public final class Account extends EventSourcedBehavior<Account.Command, Account
   public record Deposited(long cents, String text) implements Event {}
   public record Withdrawn(long cents, String text) implements Event {}
 
-  /** The bank's first release stored deposits in this form. */
-  public record Credited(BigDecimal euros, String text) implements Stored {}
+  /** The bank's first release stored deposits in this form, and only accepted whole euros. */
+  public record Credited(long euros, String text) implements Stored {}
+
+  /** Version 1 of Withdrawn had "purpose" instead of "text". Version 2 has the manifest "Account$Withdrawn#2". */
+  public static final class WithdrawnMigration extends JacksonMigration {
+    @Override
+    public int currentVersion() {
+      return 2;
+    }
+
+    @Override
+    public JsonNode transform(int from, JsonNode json) {
+      var event = (ObjectNode) json;
+      return from < 2 ? event.set("text", event.remove("purpose")) : event;
+    }
+  }
 
   public record State(long balance, long entries) implements Stored {}
 
@@ -72,7 +88,7 @@ public final class Account extends EventSourcedBehavior<Account.Command, Account
   }
 
   static Event upcast(Stored stored) {
-    return stored instanceof Credited c ? new Deposited(c.euros().movePointRight(2).longValueExact(), c.text()) : (Event) stored;
+    return stored instanceof Credited c ? new Deposited(c.euros() * 100, c.text()) : (Event) stored;
   }
 
   @Override
@@ -80,7 +96,7 @@ public final class Account extends EventSourcedBehavior<Account.Command, Account
     return new EventAdapter<>() {
       @Override
       public Stored toJournal(Event event) {
-        return firstRelease && event instanceof Deposited d ? new Credited(BigDecimal.valueOf(d.cents(), 2), d.text()) : event;
+        return firstRelease && event instanceof Deposited d ? new Credited(d.cents() / 100, d.text()) : event;
       }
 
       @Override

@@ -19,12 +19,13 @@ import org.apache.pekko.persistence.query.PersistenceQuery;
 import org.apache.pekko.stream.javadsl.Sink;
 
 /**
- * Sends random commands to accounts, and writes each account's balance and statement to a JSON file. The arguments are the
- * number of accounts, the number of commands and the file. PGHOST, PGPORT, PGDATABASE, PGUSER and PGPASSWORD select the database.
+ * Sends random commands to accounts, and writes each account's balance, address and statement to a JSON file. The arguments
+ * are the number of accounts, the number of commands and the file. Another run continues the same accounts.
+ * PGHOST, PGPORT, PGDATABASE, PGUSER and PGPASSWORD select the database.
  */
 public final class Bank {
   public record Line(long seq, String time, long cents, String text) {}
-  public record Report(long balance, List<Line> lines) {}
+  public record Report(long balance, String address, List<Line> lines) {}
 
   private static final List<String> TEXTS = List.of("salary", "rent", "Café \"Zürich\"", "<refund> & fee", "寿司 🍣", "");
 
@@ -49,11 +50,11 @@ public final class Bank {
       String id = "a" + n;
       int count = Math.max(1, commands / ((n + 1) * (n + 2)));
       operate(id, true, count / 3);
-      reports.put(id, new Report(operate(id, false, count - count / 3), List.of()));
+      reports.put(id, new Report(operate(id, false, count - count / 3), move(id, commands + " Harbor Street"), List.of()));
     }
 
     var journal = PersistenceQuery.get(system).getReadJournalFor(JdbcReadJournal.class, JdbcReadJournal.Identifier());
-    reports.replaceAll((id, report) -> new Report(report.balance(), journal
+    reports.replaceAll((id, report) -> new Report(report.balance(), report.address(), journal
         .currentEventsByPersistenceId("Account|" + id, 0, Long.MAX_VALUE)
         .map(e -> line(e.sequenceNr(), e.timestamp(), Account.upcast((Account.Stored) e.event())))
         .runWith(Sink.seq(), system).toCompletableFuture().join()));
@@ -69,7 +70,7 @@ public final class Bank {
   private long operate(String id, boolean firstRelease, int commands) {
     ActorRef<Account.Command> account = Adapter.spawnAnonymous(system, new Account(id, firstRelease));
     for (int i = 0; i < commands; i++) {
-      long cents = 1 + random.nextInt(50_000);
+      long cents = firstRelease ? 100 * (1 + random.nextInt(500)) : 1 + random.nextInt(50_000);
       String text = TEXTS.get(random.nextInt(TEXTS.size()));
       boolean deposits = random.nextInt(5) < 3;
       try {
@@ -84,6 +85,16 @@ public final class Bank {
     long balance = ask(account, Account.GetBalance::new);
     system.stop(Adapter.toClassic(account));
     return balance;
+  }
+
+  /** Changes the address of an account's holder, and returns the stored one. */
+  private String move(String id, String address) {
+    ActorRef<Customer.Move> customer = Adapter.spawnAnonymous(system, new Customer(id));
+    Customer.State state = AskPattern.<Customer.Move, Customer.State>ask(
+        customer, replyTo -> new Customer.Move(address, replyTo), Duration.ofMinutes(1), Adapter.toTyped(system).scheduler())
+        .toCompletableFuture().join();
+    system.stop(Adapter.toClassic(customer));
+    return state.address();
   }
 
   private long ask(ActorRef<Account.Command> account, Function<ActorRef<StatusReply<Long>>, Account.Command> command) {

@@ -156,7 +156,10 @@ func TestDashboardFindsFinishedTransfer(t *testing.T) {
 
 	browsertest.Eval[string](tab, `document.querySelector("#entity-type").value = "remittance"`)
 	tab.Fill("#entity-id", id)
+	tab.Allow(`/cluster/entity/history.*: 404`) // the ID lacks its tenant
 	tab.Press("Enter")
+	tab.See("#entity-found", "Select the tenant")
+	tab.Click("#entity-ids button")
 	tab.See("#entity-related p", "The workflow transfer has the same ID, and is done")
 	tab.ScreenshotWindow("dashboard-remittance")
 	tab.Click("#entity-related button")

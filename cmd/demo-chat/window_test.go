@@ -133,3 +133,45 @@ func TestUnsentTextIsKept(t *testing.T) {
 	tab.See("#my-name", "Ben")
 	tab.Wait(draft + ` === ""`)
 }
+
+func TestPageExplainsRejections(t *testing.T) {
+	d := startDev(t, 1)
+	browser := browsertest.Start(t)
+	anna, ben := browser.Tab(t), browser.Tab(t)
+	anna.Allow(`/join: 422`)
+	anna.Open("http://" + d.api(0))
+	anna.Fill("#name", strings.Repeat("я", 37))
+	anna.Press("Enter")
+	anna.See("#enter-error", "it has 74 bytes, and the limit is 64")
+	joins(t, anna, "http://"+d.api(0), "Anna")
+	joins(t, ben, "http://"+d.api(0), "Ben")
+
+	// A rejected line keeps the focus, and can be edited or discarded.
+	const edit, discard = ".failed button:first-of-type", ".failed button:last-of-type"
+	pastes(anna, "\x1b[31mred")
+	anna.Press("Enter")
+	anna.See(edit, "Edit")
+	browsertest.Eval[bool](anna, fmt.Sprintf(`document.querySelector(%q).focus(), true`, edit))
+	says(ben, "Hello")
+	anna.See(".text", "Hello")
+	anna.ScreenshotWindow("chat-rejected")
+	anna.Press("Enter")
+	anna.Wait(`document.querySelector("#text").value.endsWith("red") && !document.querySelector(".pending")`)
+	anna.Press("Enter")
+	anna.Click(discard)
+	anna.Wait(`!document.querySelector(".pending")`)
+
+	// A line in the ninth room waits until another room is left.
+	for i := range 8 {
+		anna.Fill("#room", fmt.Sprint("room-", i))
+		anna.Press("Enter")
+	}
+	anna.See("#refusal", "limit of rooms")
+	says(anna, "Anybody here?")
+	anna.See(".pending .note", "Waiting until you are in this room")
+	anna.ScreenshotWindow("chat-ninth-room")
+	anna.Click(`[data-room="room-0"]`)
+	anna.Click("#close-room")
+	anna.Click(`[data-room="room-7"]`)
+	anna.Wait(shows("Anybody here?") + ` && document.querySelector("#refusal").textContent === ""`)
+}

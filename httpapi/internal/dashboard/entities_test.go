@@ -77,6 +77,7 @@ func TestEntityPage(t *testing.T) {
 	}
 
 	// The search asks for the token.
+	tab.Allow(`/cluster/entity.*: 404`)
 	search("acme/")
 	tab.Fill("#order-token", "a-token-that-is-wrong")
 	tab.Press("Enter")
@@ -88,13 +89,15 @@ func TestEntityPage(t *testing.T) {
 	tab.Click("#entity-next")
 	tab.Wait(`document.querySelectorAll("#entity-ids button").length === 2 && document.querySelector("#entity-next").hidden`)
 	search("nobody")
-	tab.See("#entity-found", "No ID of type order starts with “nobody”. IDs of this type look like “acme/100”.")
-	search("101 ")
+	tab.See("#entity-found", "No ID of type order starts with “nobody”. Enter the start of a full ID, such as “acme/100”.")
+	search("acme/101 ")
 	tab.See("#entity-title", "order acme/101")
-	put("zed/101", line{"Cocoa", 1})
-	search("101")
-	tab.See("#entity-found", "These tenants have the ID “101”.")
-	tab.Wait(`document.querySelectorAll("#entity-ids button").length === 2 && document.querySelector("#entity").hidden`)
+
+	// The page never chooses a tenant, and lists an ID even if it is also the prefix of others.
+	put("zed/a", line{"Cocoa", 1})
+	search("a")
+	tab.See("#entity-found", "Select the tenant whose “a” you mean")
+	tab.Wait(contains("#entity-ids li", "zed/a") + ` && document.querySelector("#entity").hidden`)
 
 	// New events appear without a reload, as text, and with exact numbers.
 	search(id)
@@ -115,14 +118,31 @@ func TestEntityPage(t *testing.T) {
 	}
 
 	tab.Screenshot("dashboard entity 390")
+
+	// The header does not cover the focus.
+	browsertest.Eval[bool](tab, `document.querySelector("#entity-close").focus(), document.activeElement.scrollIntoView(), true`)
+	tab.See("#entity-close", "")
 	tab.Click("#entity-older")
 	tab.Wait(`document.querySelectorAll("#entity-events li").length === 6 && document.querySelector("#entity-older").hidden`)
 	tab.Wait(`document.activeElement.id === "entity-events"`)
 	tab.Click("#entity-newest")
 	tab.Wait(contains("#entity-events li", "#26"))
 
+	// Going back to the time of an entry includes it, and a new event does not change the page of the past.
+	browsertest.Eval[bool](tab, `Object.assign(document.querySelector("#entity-at"), {
+		value: new Date(document.querySelector("#entity-events time").textContent).toISOString().slice(0, 19),
+	}).dispatchEvent(new Event("change"))`)
+	tab.Wait(contains("#entity-live", "events 7 to 26"))
+	tab.Click("#entity-older")
+	tab.Wait(contains("#entity-live", "events 1 to 6"))
+	browsertest.Eval[bool](tab, `performance.clearResourceTimings(), true`)
+	put(id, line{"Green tea", 27})
+	tab.Wait(`performance.getEntriesByType("resource").filter((r) => r.name.includes("cluster/entity?")).length > 2`)
+	if got := tab.Text("#entity-live"); got != "events 1 to 6" {
+		t.Errorf("got %q, want the same page", got)
+	}
+
 	// Contents leave the page when the entity is erased, or the token is removed.
-	tab.Allow(`/cluster/entity.*: 404`)
 	if _, err := erase.Ask(ctx, c.nodes[0], id, true); err != nil {
 		t.Fatal(err)
 	}
@@ -174,10 +194,32 @@ func TestEntityHistoryLeadsToWorkflow(t *testing.T) {
 
 	browsertest.Eval[bool](tab, `Object.assign(document.querySelector("#entity-at"), { value: "2001-02-03T04:05" }).dispatchEvent(new Event("change"))`)
 	tab.Wait(contains("#entity-state-time", "2001") + ` && document.querySelector("#entity-state").textContent === "0" && !` + contains("#entity-events", "sold-out"))
+	if got := tab.Text("#entity-facts"); strings.Contains(got, "Revision") {
+		t.Errorf("got %q, want no revision before the first event", got)
+	}
+
 	tab.Click("#entity-newest")
-	tab.Wait(contains("#entity-events", "Show workflow"))
+	tab.Wait(contains("#entity-events", "order-7"))
 	tab.Click("#entity-events button")
+	tab.See("#entity-search-note", "No stored workflow has sent this command.")
+	tab.Click("#entity-events li:nth-child(2) button")
 	tab.See("#entity-title", "refill r2")
+}
+
+func TestRunningWorkflowShowsSteps(t *testing.T) {
+	naps := workflow.New("nap", func(ctx context.Context, w *workflow.Run, _ int) (int, error) { return 0, w.Sleep(ctx, time.Hour) })
+	naps.Shards = 4
+	c := newCluster(t, 1, 4, naps)
+	if err := naps.Start(t.Context(), c.nodes[0], "n1", 7); err != nil {
+		t.Fatal(err)
+	}
+
+	tab := browsertest.Start(t).Tab(t)
+	tab.Open(page(c.nodes[0]) + "#type=nap&id=n1")
+	tab.Fill("#order-token", secret)
+	tab.Press("Enter")
+	tab.See("#entity-workflow .tag", "waiting")
+	tab.Wait(`document.querySelector("#entity-records").hidden`)
 }
 
 // The table shows the change between samples, and does not count rejections as errors.

@@ -189,7 +189,7 @@ func (a Account) Withdraw(w Withdraw) ([]Event, error) {
 	case w.Amount < 1 || w.Amount > MaxAmount:
 		return nil, amountError(w.Amount)
 	case w.Amount > a.Balance:
-		return nil, fmt.Errorf("%w: the account holds %d", ErrShortBalance, a.Balance)
+		return nil, fmt.Errorf("%w: the account holds %d, which is less than %d", ErrShortBalance, a.Balance, w.Amount)
 	}
 	return a.postingEvents(Posted{Amount: -w.Amount, Kind: Withdrawn, Origin: w.Origin})
 }

@@ -1,5 +1,5 @@
 // The teller's page. Each transaction gets one idempotency key. A request without a response is retried with
-// that key, at another address if necessary, so it takes effect once.
+// that key, at another address or after a reload if necessary, so it takes effect once.
 
 const $ = (id) => document.getElementById(id);
 const number = new Intl.NumberFormat("en");
@@ -8,6 +8,7 @@ const time = new Intl.DateTimeFormat("en", { dateStyle: "short", timeStyle: "med
 const giveUpAfter = 60_000; // after this time, the teller must retry manually
 const answerWithin = 12_000; // longer than the bank's request timeout
 const tryFor = 1_500; // a query then fails over to the next address
+const keysLast = 23 * 3_600_000; // the bank remembers keys for 24 hours
 const keep = 8; // orders that are shown
 const page = 100; // lines of the statement that are shown
 
@@ -19,7 +20,7 @@ let peers = []; // the addresses that the bank lists
 let tenant = sessionStorage.getItem("tenant") || "tenant-a";
 let account = "";
 let lines = [];
-const transfers = new Map(); // id -> {from, to}, or null while loading
+let transfers = new Map(); // of the open account: id -> {from, to}, or null while loading
 const unknown = []; // ids of transfers to ask for
 let cursor = "0";
 let comments = 0; // the account's comment events that the lines reflect
@@ -27,6 +28,7 @@ let balance = null;
 const refunding = new Set(); // transaction IDs of the withdrawals whose refund is in flight
 let generation = 0; // of the account that is shown
 const names = new Map(); // of nodes, by their addresses
+const unsettled = new Set(JSON.parse(sessionStorage.getItem("unsettled") ?? "[]")); // payments whose outcome is unknown
 
 const sleep = (ms) => new Promise((done) => setTimeout(done, ms));
 
@@ -121,17 +123,18 @@ function entry(what) {
   return row;
 }
 
-// track lists a transaction under the recent ones, and in results, which is next to the control that started it.
+// track lists a transaction under the recent ones, and next to the control that started it while its account is open.
 // It returns a function that updates both entries, and offers to send the transaction again if retry is set.
-function track(what, results) {
-  const recent = entry(what), near = entry(what);
-  recent.dataset.tenant = tenant;
-  recent.dataset.account = account;
+function track(request) {
+  const { what } = request, results = $(request.results), recent = entry(what), near = entry(what);
+  const isOpen = () => request.tenant === tenant && request.account === account;
+  recent.dataset.tenant = request.tenant;
+  recent.dataset.account = request.account;
   $("orders").prepend(recent);
   whoseOrders();
   $("no-orders").hidden = true;
   while ($("orders").children.length > keep) $("orders").lastChild.remove();
-  results.replaceChildren(near);
+  if (isOpen()) results.replaceChildren(near);
 
   return (kind, text, retry) => {
     for (const row of [recent, near]) {
@@ -144,19 +147,34 @@ function track(what, results) {
         retry();
       }));
     }
-    if (kind === "refused" || kind === "unknown") results.append(near); // even if a later transaction has replaced it
+    if (isOpen() && (kind === "refused" || kind === "unknown")) results.append(near); // even if a later transaction has replaced it
     if (near.isConnected && results.parentNode.contains(document.activeElement)) near.scrollIntoView({ block: "nearest" });
   };
 }
 
-// order executes a transaction and shows its progress in results.
-async function order(what, results, method, path, body, { keyed = true, done } = {}) {
-  const show = track(what, results), of = tenant, key = keyed ? newKey() : undefined;
+const saveUnsettled = () => sessionStorage.setItem("unsettled", JSON.stringify([...unsettled]));
+
+// pay executes a transaction that moves money. It is stored until its outcome is known, so that a reload continues it.
+function pay(details) {
+  const request = { ...details, tenant, account, created: Date.now() };
+  unsettled.add(request);
+  saveUnsettled();
+  return order(request);
+}
+
+// order executes a transaction and shows its progress. n counts the attempts that may already have arrived.
+async function order(request, n = 0) {
+  const { method, path, body, key, tenant: of, done } = request, show = track(request);
   const unsure = (why) => show("unknown", `${why} The request may have succeeded. You can safely send it again.`, run);
-  let n = 0;
+  const settle = (kind, text) => {
+    unsettled.delete(request);
+    saveUnsettled();
+    show(kind, text);
+  };
 
   async function run() {
     for (const began = Date.now(); Date.now() - began < giveUpAfter;) {
+      if (key && Date.now() - request.created > keysLast) return settle("unknown", "It is too late to retry. Check the statement.");
       const base = bases[at];
       n++;
       show(n === 1 ? "sending" : "again", n === 1 ? "Sending…" : `No response. Trying again, attempt ${n}…`);
@@ -171,12 +189,12 @@ async function order(what, results, method, path, body, { keyed = true, done } =
   async function finish(base, { ok, status, value, node }) {
     answered(base, node);
     if (ok || value?.code === "no-comment") { // an earlier attempt may have deleted the comment
-      show("done", `Done by ${short(node)}${n > 1 ? `, once, after ${n} attempts` : ""}.`);
+      settle("done", `Done by ${short(node)}${n > 1 ? `, once, after ${n} attempts` : ""}.`);
       done?.();
     } else if (value?.mayHaveRun || (n > 1 && !value?.code)) { // a proxy knows nothing about earlier attempts
       unsure(sentence(value, status));
     } else {
-      show("refused", sentence(value, status));
+      settle("refused", sentence(value, status));
     }
     await refresh();
   }
@@ -238,9 +256,9 @@ function describe(line) {
 async function learn() {
   while (unknown.length) {
     await Promise.all(unknown.splice(-4).map(async (id) => {
-      const r = await ask(`/remittance/${encodeURIComponent(id)}`);
-      if (r) transfers.set(id, { from: r.sourceAccountNo, to: r.destinationAccountNo });
-      else transfers.delete(id); // the next render retries
+      const mine = transfers, r = await ask(`/remittance/${encodeURIComponent(id)}`); // another account may be open by then
+      if (r) mine.set(id, { from: r.sourceAccountNo, to: r.destinationAccountNo });
+      else mine.delete(id); // the next render retries
     }));
     drawAll();
   }
@@ -271,8 +289,10 @@ function draw(line, fresh) {
 async function refund({ amount, sequence, transactionId }) {
   if (refunding.has(transactionId)) return;
   refunding.add(transactionId);
-  await order(`Refund ${number.format(-amount)} of line ${lineNumber(sequence)}`, $("statement-results"), "PUT",
-    `/accounts/${account}/refund`, { amount: -amount, withdrawalTransactionId: transactionId });
+  await pay({
+    what: `Refund ${number.format(-amount)} of line ${lineNumber(sequence)}`, results: "statement-results", key: newKey(),
+    method: "PUT", path: `/accounts/${account}/refund`, body: { amount: -amount, withdrawalTransactionId: transactionId },
+  });
   refunding.delete(transactionId);
 }
 
@@ -307,9 +327,9 @@ function comment(line) {
       line.comment = text || undefined;
       drawAll();
     };
-    const n = lineNumber(line.sequence), results = $("statement-results");
-    if (text) order(`Comment on line ${n}`, results, "PUT", path, { comment: text }, { keyed: false, done });
-    else order(`Delete the comment on line ${n}`, results, "DELETE", path, undefined, { keyed: false, done });
+    const n = lineNumber(line.sequence), request = { results: "statement-results", tenant, account, path, done };
+    if (text) order({ ...request, what: `Comment on line ${n}`, method: "PUT", body: { comment: text } });
+    else order({ ...request, what: `Delete the comment on line ${n}`, method: "DELETE" });
   }, { once: true });
   dialog.showModal();
 }
@@ -381,6 +401,8 @@ function open(name) {
   account = name;
   generation++;
   lines = [];
+  transfers = new Map();
+  unknown.length = 0;
   cursor = "0";
   comments = 0;
   balance = null;
@@ -414,6 +436,7 @@ async function survey() {
   bases = all.filter((base) => listed || base === location.origin || names.has(base));
   at = Math.max(0, bases.indexOf(current));
 
+  if (![...found.values()].some(Boolean)) say("answering", "No node is responding.");
   const here = [...$("nodes").children].find((row) => row.classList.contains("here"))?.dataset.name;
   const rows = bases.flatMap((base, i) => {
     const name = names.get(base), address = base.replace(/^https?:\/\//, "");
@@ -438,31 +461,44 @@ $("open").addEventListener("submit", (e) => {
   open($("account").value.trim());
 });
 
+// Money must move in the account that the fields show, even if the teller has not pressed Open.
+$("open").addEventListener("change", () => $("open").checkValidity() && $("open").requestSubmit());
+
 $("cash").addEventListener("submit", (e) => {
   e.preventDefault();
+  if (!$("open").reportValidity()) return;
   const kind = e.submitter?.value || "deposit";
   const amount = Number($("cash-amount").value);
   e.target.reset();
   $("cash-amount").focus();
-  order(`${kind === "deposit" ? "Deposit" : "Withdraw"} ${number.format(amount)}`, $("cash-results"), "POST",
-    `/accounts/${account}/${kind}`, { amount });
+  pay({
+    what: `${kind === "deposit" ? "Deposit" : "Withdraw"} ${number.format(amount)}`, results: "cash-results", key: newKey(),
+    method: "POST", path: `/accounts/${account}/${kind}`, body: { amount },
+  });
 });
 
 $("transfer").addEventListener("submit", (e) => {
   e.preventDefault();
+  if (!$("open").reportValidity()) return;
   const [to, amount] = [$("to").value.trim(), Number($("transfer-amount").value)];
   e.target.reset();
   $("to").value = to;
   $("transfer-amount").focus();
   const id = newKey();
   transfers.set(id, { from: account, to });
-  order(`Transfer ${number.format(amount)} to ${to}`, $("transfer-results"), "PUT", `/remittance/${id}`,
-    { sourceAccountNo: account, destinationAccountNo: to, amount }, { keyed: false });
+  pay({
+    what: `Transfer ${number.format(amount)} to ${to}`, results: "transfer-results",
+    method: "PUT", path: `/remittance/${id}`, body: { sourceAccountNo: account, destinationAccountNo: to, amount },
+  });
 });
 
 $("tenant").value = tenant;
 $("account").value = sessionStorage.getItem("account") || "42";
 open($("account").value);
+for (const request of unsettled) order(request, 1);
+
+// Unsettled payments survive a reload, but not closing the tab.
+addEventListener("beforeunload", (e) => unsettled.size && e.preventDefault());
 
 async function forever(f, pause) {
   for (;;) {

@@ -230,7 +230,7 @@ func (s *socket) execute(ctx context.Context, r protocol.Request) error {
 
 func (s *socket) join(ctx context.Context, r protocol.Request) error {
 	if s.hubs[r.Room] == nil && len(s.hubs) >= s.g.cfg.RoomsPerSocket {
-		return &refusal{protocol.CodeRooms, "you are in as many rooms as one connection may: leave one", false}
+		return &refusal{protocol.CodeRooms, "this connection has reached its limit of rooms; leave another one first", false}
 	}
 	for {
 		h, err := s.g.hub(r.Room)

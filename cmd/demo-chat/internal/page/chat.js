@@ -19,6 +19,7 @@ class Room {
     this.first = 0;
     this.last = 0;
     this.joined = false;
+    this.refusal = ""; // why the node does not let this connection join
     this.known = false; // joined once, so that it can resume
     this.read = 0; // the last line that the user has seen
     this.draft = "";
@@ -210,6 +211,7 @@ export class Chat extends EventTarget {
   leaveRoom(id) {
     this.send({type: "leave", room: id});
     this.rooms.delete(id);
+    for (const r of this.rooms.values()) if (r.refusal) this.rejoin(r); // it may fit now
   }
 
   /** Says something; it is sent until the room has it, and posted once. */
@@ -222,11 +224,10 @@ export class Chat extends EventTarget {
 
   post(r, p) { this.send({type: "say", room: r.id, id: p.key, text: p.text}); }
 
-  /** Sends something again that was refused, as something new. */
-  again(id, old) {
-    const r = this.rooms.get(id), p = r.pending.get(old);
-    r.pending.delete(old);
-    this.say(id, p.text);
+  /** Removes a line that was not sent. */
+  discard(r, p) {
+    r.pending.delete(p.key);
+    this.emit("lines", {room: r, fresh: []});
   }
 
   types(id) { if (this.rooms.get(id)?.joined) this.send({type: "typing", room: id}); }
@@ -255,6 +256,7 @@ export class Chat extends EventTarget {
     case "joined":
       if (!r) break;
       r.joined = true;
+      r.refusal = "";
       r.members = new Map(m.members.map(x => [x.name, x.devices]));
       if (!r.known) [r.known, r.last] = [true, m.lines.length ? m.lines[0].id - 1 : m.last];
       this.add(r, m.lines);
@@ -316,6 +318,9 @@ export class Chat extends EventTarget {
       this.emit("lines", {room: r, fresh: []});
     } else if (m.re === "join" && r && m.retry) {
       setTimeout(() => this.rooms.has(r.id) && !r.joined && this.rejoin(r), resendAfter * (1 + Math.random()));
+    } else if (m.re === "join" && r) {
+      r.refusal = m.text;
+      this.emit("lines", {room: r, fresh: []});
     } else if (m.re !== "typing" && m.re !== "renew") {
       this.emit("notice", {text: m.text, room: m.room, re: m.re});
     }

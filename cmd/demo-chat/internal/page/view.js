@@ -4,7 +4,8 @@ import {Chat} from "./chat.js";
 const $ = id => document.getElementById(id);
 const chat = new Chat();
 const suggested = ["lobby", "random", "help"];
-const maxText = 2000; // bytes
+const maxText = 2000, maxName = 64; // bytes
+const bytesOf = s => new TextEncoder().encode(s).length;
 let current = "lobby";
 
 function el(tag, className, text) {
@@ -77,11 +78,14 @@ function show() {
 $("enter").addEventListener("submit", async e => {
   e.preventDefault();
   $("enter-error").textContent = "";
+  const name = $("name").value.trim();
   try {
-    await chat.enter($("name").value.trim());
+    await chat.enter(name);
     show();
   } catch (problem) {
-    $("enter-error").textContent = problem.status === 422 ? "Choose a name of up to 40 letters, digits, spaces or emoji." : "The chat is not responding. Try again in a moment.";
+    $("enter-error").textContent = problem.status !== 422 ? "The chat is not responding. Try again in a moment."
+      : bytesOf(name) > maxName ? `This name is too long: it has ${bytesOf(name)} bytes, and the limit is ${maxName}.`
+      : "Choose a name of letters, digits, spaces or emoji.";
     $("name").focus();
   }
 });
@@ -214,10 +218,40 @@ function item(l, before) {
   return row;
 }
 
+function quietButton(label, onClick) {
+  const button = el("button", "quiet", label);
+  button.type = "button";
+  button.addEventListener("click", onClick);
+  return button;
+}
+
+/** Returns the item of a line that the room does not have yet. A rejected line can be edited or discarded. */
+function pendingItem(r, p, before) {
+  const row = item({id: p.key, name: chat.name, text: p.text, at: p.at}, p.failed ? {name: "", at: p.at} : before);
+  const note = el("p", "note", p.failed ? `Not sent: ${p.failed}` : r.refusal ? "Waiting until you are in this room" : "Sending…");
+  row.classList.add("pending");
+  row.querySelector(".body").append(note);
+  if (!p.failed) return row;
+
+  const discard = () => {
+    chat.discard(r, p);
+    $("text").focus();
+  };
+  const edit = () => {
+    $("text").value = r.draft = [r.draft, p.text].filter(Boolean).join("\n");
+    fit();
+    discard();
+  };
+  row.classList.add("failed");
+  note.append(" ", quietButton("Edit", edit), " ", quietButton("Discard", discard));
+  return row;
+}
+
 /** Brings the log in line with what is known: lines in order, then what waits. */
 function drawLines({opened = false, news = false} = {}) {
   const r = chat.rooms.get(current), log = $("log"), stick = opened || atEnd(), height = scroll.scrollHeight;
-  for (const p of log.querySelectorAll(".pending")) p.remove();
+  // Rejected lines stay, so that their buttons keep the focus.
+  for (const row of log.querySelectorAll(".pending")) if (!row.matches(".failed") || !r.pending.has(row.dataset.id)) row.remove();
   const ids = [...r.lines.keys()].sort((a, b) => a - b);
   const there = new Map([...log.children].map(row => [Number(row.dataset.id), row]));
   const top = log.firstElementChild?.dataset.id;
@@ -240,22 +274,12 @@ function drawLines({opened = false, news = false} = {}) {
     before = l;
   }
   for (const p of r.pending.values()) {
-    const row = item({id: p.key, name: chat.name, text: p.text, at: p.at}, before);
-    row.classList.add("pending");
-    const note = el("p", "note", p.failed ? `Not sent: ${p.failed}` : "Sending…");
-    if (p.failed) {
-      row.classList.add("failed");
-      const again = el("button", "quiet", "Send again");
-      again.type = "button";
-      again.addEventListener("click", () => { chat.again(r.id, p.key); $("text").focus(); });
-      note.append(" ", again);
-    }
-    row.querySelector(".body").append(note);
-    log.append(row);
+    if (!log.querySelector(`.failed[data-id="${p.key}"]`)) log.append(pendingItem(r, p, before));
     before = {name: chat.name, at: p.at, id: p.key};
   }
   hide($("earlier"), !(r.first > 1));
   $("empty").hidden = !(r.known && !r.lines.size && !r.pending.size);
+  $("refusal").textContent = r.refusal && `You are not in this room, because ${r.refusal}.`;
   if (stick) toEnd();
   else if (top && log.firstElementChild?.dataset.id !== top) scroll.scrollTop += scroll.scrollHeight - height;
   else if (news) $("jump").hidden = false;
@@ -331,7 +355,7 @@ function fit() {
 
 /** Reports whether the draft can be sent, and shows the reason if it cannot. */
 function checkLength() {
-  const bytes = new TextEncoder().encode(text.value.trim()).length, fits = bytes <= maxText;
+  const bytes = bytesOf(text.value.trim()), fits = bytes <= maxText;
   $("too-long").textContent = fits ? "" : `This message is too long: it has ${bytes} bytes, and the limit is ${maxText}.`;
   return fits;
 }

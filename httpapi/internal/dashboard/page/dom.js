@@ -100,4 +100,7 @@ export function ms(n) {
   return Math.round(n / 86_400_000) + " d"
 }
 
-export const clock = (at) => new Date(at).toLocaleTimeString("en-GB")
+// Times are in UTC, like those of the command line.
+export const clock = (at) => new Date(at).toLocaleTimeString("en-GB", { timeZone: "UTC" })
+export const date = (at) => new Date(at).toLocaleDateString("en-GB", { timeZone: "UTC", dateStyle: "medium" })
+export const stamp = (at) => (Number.isNaN(Date.parse(at)) ? at : `${date(at)} ${clock(at)} UTC`)

@@ -1,5 +1,5 @@
 // The entity search, and the state and live history of one entity.
-import { $, h, show, hide, text, count, plural, clock } from "./dom.js"
+import { $, h, show, hide, text, count, plural, stamp } from "./dom.js"
 import { contents, get, token, keepToken } from "./api.js"
 import { enter } from "./orders.js"
 import { path, tag, timeline, workflowTypes } from "./workflows.js"
@@ -41,6 +41,7 @@ function clearList() {
 }
 
 function close() {
+  if (selected) history.replaceState(null, "", location.pathname + location.search)
   selected = null
   clearTimeout(timer)
   $("entity").hidden = true
@@ -64,33 +65,37 @@ function report(e, el) {
   text($("entity-error"), "The node does not accept this token.")
 }
 
-// search lists the IDs that start with the input, and opens the entity with exactly that ID.
+// search lists the IDs that start with the input, and the tenants that have it as an ID. It opens only an entity whose full
+// ID was entered, so that it never chooses a tenant.
 async function search() {
   if (!token()) return enter(search)
   clearList()
   close()
-  const mine = (listing = { type: $("entity-type").value, prefix: $("entity-id").value, next: "" })
+  const type = $("entity-type").value, typed = $("entity-id").value
+  const mine = (listing = { type, prefix: typed, next: "" })
   try {
-    let page = await list(mine)
-    if (mine !== listing || !mine.prefix) return
-    let exact = await includes(page, mine.type, mine.prefix)
-    if (!exact && !page.ids.length && (await complete(mine))) {
-      page = await list(mine)
-      exact = await includes(page, mine.type, mine.prefix)
+    const page = await readPage(mine)
+    const exact = typed && (page.ids.includes(typed) || (await hasHistory(type, typed)))
+    if (mine !== listing) return
+    if (exact || !typed) {
+      drawPage(mine, page, exact ? "" : `There are no entities of type ${type}.`)
+      if (exact) open(type, typed)
+    } else if (!page.ids.length && typed !== typed.trim()) {
+      $("entity-id").value = typed.trim()
+      await search()
+    } else {
+      await drawCandidates(mine, page)
     }
-    if (exact && mine === listing) open(mine.type, mine.prefix)
   } catch (e) {
     if (mine !== listing) return
-    if (!mine.prefix || e.code !== "not-stored") report(e, $("entity-error"))
-    if (mine.prefix && token()) open(mine.type, mine.prefix) // a lookup by ID may work although listing does not
+    if (!typed || e.code !== "not-stored") report(e, $("entity-error"))
+    if (typed && token()) open(type, typed) // a lookup by ID may work although listing does not
   }
 }
 
-// includes reports whether an entity exists, given the first page of IDs that start with its ID. A scan may not have
-// reached the ID yet, so it is then looked up directly.
-async function includes(page, type, id) {
-  return page.ids.includes(id) || (page.scanned && contents("cluster/entity", { type, id }).then(() => true, (e) => e.status !== 404))
-}
+// hasHistory finds the entities that a list can omit: those whose commands were all rejected, and those that a scan has not
+// reached yet.
+const hasHistory = (type, id) => contents("cluster/entity/history", { type, id, limit: 1 }).then(() => true, (e) => e.status !== 404)
 
 const firstMatch = (type, prefix) => contents("cluster/entities", { type, prefix, limit: 1 })
 
@@ -106,46 +111,47 @@ async function gather(query, enough) {
   return { ids, complete: false }
 }
 
-// complete retries a search that found nothing, without surrounding spaces and in all tenants. If that finds exactly one
-// ID, it updates the search and returns true. It never chooses between tenants, but lists their IDs.
-async function complete(mine) {
-  const { type } = mine, typed = mine.prefix.trim()
-  if (!typed) return false
-  const trimmed = typed !== mine.prefix && (await firstMatch(type, typed)).ids.length > 0
-  const { ids, complete } = trimmed ? { ids: [typed], complete: true } : await gather({ type, id: typed }, (found) => found.length >= idsPerPage)
-  const [example] = ids.length ? [] : (await firstMatch(type, "")).ids
-  if (mine !== listing) return false
-  if (ids.length === 1 && complete) {
-    $("entity-id").value = mine.prefix = ids[0]
-    mine.next = ""
-    return true
-  }
-  drawIds(type, ids)
-  if (ids.length) text($("entity-found"), `These tenants have the ID “${typed}”.`)
-  if (!complete) $("entity-found").append(" Not all tenants were searched, so enter the full ID if yours is missing.")
-  if (example) $("entity-found").append(` IDs of this type look like “${example}”.`)
-  return false
+// drawCandidates shows the result of a search for something that is not a full ID.
+async function drawCandidates(mine, page) {
+  const { type, prefix } = mine
+  const { ids, complete } = await gather({ type, id: prefix }, (found) => found.length >= idsPerPage)
+  const [example] = ids.length || page.ids.length ? [] : (await firstMatch(type, "")).ids
+  if (mine !== listing) return
+
+  drawPage(mine, { ...page, ids: [...new Set([...ids, ...page.ids])] }, `No ID of type ${type} starts with “${prefix}”.`)
+  if (ids.length) text($("entity-found"), `Select the tenant whose “${prefix}” you mean, or enter the full ID.`)
+  if (!complete && (ids.length || !page.ids.length)) $("entity-found").append(" Not all tenants were searched.")
+  if (example) $("entity-found").append(` Enter the start of a full ID, such as “${example}”.`)
 }
 
 function drawIds(type, ids) {
   $("entity-ids").replaceChildren(...ids.map((id) => h("li", {}, h("button", { type: "button", class: "plain small", "aria-label": `Show ${type} ${id}`, onclick: () => open(type, id) }, id))))
 }
 
-async function list(mine) {
-  const { type, prefix, next: after } = mine
-  const page = await contents("cluster/entities", { type, prefix, after, limit: idsPerPage })
-  if (mine !== listing) return page
+const readPage = ({ type, prefix, next: after }) => contents("cluster/entities", { type, prefix, after, limit: idsPerPage })
+
+// drawPage shows a page of a search, or the text none if there is nothing more.
+function drawPage(mine, page, none) {
+  if (mine !== listing) return
   mine.next = page.next
-  drawIds(type, page.ids)
+  drawIds(mine.type, page.ids)
   hide($("entity-next"), !page.next, $("entity-ids").querySelector("button") ?? $("entity-id"))
   text($("entity-found"), page.next && page.scanned ? "This store has no index of IDs, so each page covers only a part of it."
-    : page.ids.length ? "" : page.next || after ? "No entities on this page." : prefix ? `No ID of type ${type} starts with “${prefix}”.` : `There are no entities of type ${type}.`)
-  return page
+    : page.ids.length ? "" : page.next ? "No entities on this page." : none)
+}
+
+// openLink opens the entity that the address refers to, if any.
+export function openLink() {
+  const link = new URLSearchParams(location.hash.slice(1))
+  if (!link.has("type") || !link.has("id")) return
+  if (token()) open(link.get("type"), link.get("id"))
+  else enter(openLink)
 }
 
 async function open(type, id) {
   close()
   const mine = (selected = { type, id, revision: 0, end: null, at: null, past: null })
+  history.replaceState(null, "", "#" + new URLSearchParams({ type, id }))
   $("entity-at").value = ""
   text($("entity-title"), `${type} ${id}`)
   $("entity").hidden = false
@@ -157,7 +163,11 @@ async function open(type, id) {
 // not show the outcome itself. A workflow whose owner does not respond is omitted.
 async function readRelated(mine) {
   const { id } = mine
-  const find = async (type) => type !== mine.type && (await includes(await firstMatch(type, id), type, id)) && type
+  const find = async (type) => {
+    const page = await firstMatch(type, id)
+    return type !== mine.type && (page.ids.includes(id) || (page.scanned && (await hasHistory(type, id)))) && type
+  }
+  if (!workflowTypes().length) return [] // they may still be loading
   mine.related ??= (await Promise.all(workflowTypes().map((type) => find(type).catch(() => false)))).filter(Boolean)
   return (await Promise.all(mine.related.map((type) => get(path({ type, id })).catch(() => null)))).filter(Boolean)
 }
@@ -181,19 +191,19 @@ async function refresh() {
     if (document.hidden) return
     const entity = await contents("cluster/entity", { type: mine.type, id: mine.id })
     if (!current()) return
-    const finished = await readFinished(entity)
+    const workflow = await readWorkflow(entity)
     if (!current()) return
     if (mine.at && mine.past?.revision !== entity.revision) { // a change may have erased the past
       const past = await contents("cluster/entity/history", { type: mine.type, id: mine.id, until: mine.at, state: true, newest: true, limit: 1 })
       if (!current()) return
-      mine.past = { state: past.state, revision: entity.revision }
-      mine.end = past.events[0]?.seq ?? past.deleted
+      mine.past = { state: past.state, seq: past.events[0]?.seq ?? past.deleted, revision: entity.revision }
+      mine.end ??= mine.past.seq
     }
-    drawState(entity, mine.past?.state)
-    drawFinished(finished, entity.state.json)
+    drawState(mine.past ? { ...entity, state: mine.past.state, revision: mine.past.seq, reminders: [], reminderCount: 0 } : entity)
+    drawWorkflow(workflow, entity.state.json)
     mine.revision = entity.revision
     // The whole page is read every time, because a rejection does not change the revision, and an erasure changes old events.
-    if (!finished && !$("entity-history").hidden) {
+    if (!workflow && !$("entity-history").hidden) {
       const end = mine.end ?? entity.revision, page = await readEvents(mine, end)
       if (!current()) return
       drawEvents(page, end)
@@ -203,24 +213,30 @@ async function refresh() {
     const related = await readRelated(mine)
     if (current()) drawRelated(mine.id, related)
   } catch (e) {
+    const rejected = e.status === 404 && current() && (await readEvents(mine, 0).catch(() => null))
     if (!current()) return
-    if (e.status === 404) clearContents()
+    if (rejected) drawRejected(rejected)
+    else if (e.status === 404) clearContents()
     report(e, $("entity-problem"))
   } finally {
     if (current()) timer = setTimeout(refresh, pollMs)
   }
 }
 
-// readFinished returns the status of a finished workflow, or null. The status comes from the workflow's owner. If that
-// does not respond, the page shows the stored records instead.
-async function readFinished(entity) {
-  if (entity.kind !== "workflow" || !(entity.state.json?.end || entity.state.preview)) return null
-  const status = await get(path(entity)).catch(() => null)
-  return status?.ended ? status : null
+// drawRejected shows the history of an entity that does not exist, because all its commands were rejected.
+function drawRejected(page) {
+  for (const id of ["entity-related", "entity-facts", "entity-workflow", "entity-reminders"]) show($(id), null, () => [])
+  show($("entity-state"), "none", () => h("p", { class: "quiet" }, "None, because every command was rejected."))
+  for (const id of ["entity-body", "entity-records", "entity-history"]) $(id).hidden = false
+  drawEvents(page, 0)
 }
 
-// drawFinished replaces the records of a finished workflow with its steps, its input and its result.
-function drawFinished(status, history) {
+// readWorkflow returns the status of a workflow, or null. The status comes from the workflow's owner. If that does not
+// respond, the page shows the stored records instead.
+const readWorkflow = (entity) => (entity.kind === "workflow" ? get(path(entity)).catch(() => null) : null)
+
+// drawWorkflow replaces the records of a workflow with its steps, its input and its result.
+function drawWorkflow(status, history) {
   $("entity-records").hidden = Boolean(status)
   const values = [["Input", history?.begun?.in?.j], ["Result", history?.end?.j]].filter(([, json]) => json !== undefined)
   show($("entity-workflow"), status && [status, values], () => status && [
@@ -244,11 +260,8 @@ async function readEvents({ type, id, at }, end) {
   return out
 }
 
-// isStepKey reports whether a key has the form of those that workflows derive.
-const isStepKey = (key) => /^keep30d-¶?[0-9a-f]{32}(\/|$)/.test(key)
-
-// findWorkflow opens the workflow that has sent a command. Nothing refers from a key to its workflow, so this is a search.
-// It starts with the IDs that resemble the entity's.
+// findWorkflow opens the workflow that has sent a command. Any key can be a workflow's, and nothing refers from a key to its
+// sender, so the node searches the workflows' histories. It starts with the IDs that resemble the entity's.
 async function findWorkflow(key) {
   const mine = selected, note = $("entity-search-note")
   let complete = true
@@ -271,16 +284,16 @@ async function findWorkflow(key) {
   }
 }
 
-const keyLine = (key) => key && h("p", { class: "quiet key" }, `key ${key} `, isStepKey(key) && workflowTypes().length > 0 &&
-  h("button", { type: "button", class: "plain small", onclick: () => findWorkflow(key) }, "Show workflow"))
+const keyLine = (key) => key && h("p", { class: "quiet key" }, `key ${key} `, workflowTypes().length > 0 &&
+  h("button", { type: "button", class: "plain small", onclick: () => findWorkflow(key) }, "Find workflow"))
 
-function drawState(e, past) {
+function drawState(e) {
   $("entity-body").hidden = false
   $("entity-history").hidden = e.kind === "in-memory" || e.kind === "durable-state"
   const facts = [["Kind", kinds[e.kind] ?? e.kind], e.revision && ["Revision", count(e.revision)], ["Owner", e.owner ? model.name(e.owner) : "none"], ["Shard", String(e.shard)]].filter(Boolean)
   show($("entity-facts"), facts, () => facts.map(([name, value]) => h("div", {}, h("dt", {}, name), h("dd", {}, value))))
-  text($("entity-state-time"), past ? "at " + stamp(selected.at) : "")
-  show($("entity-state"), past ?? e.state, () => value(past ?? e.state, 2, { tabindex: "0", role: "region", "aria-label": "State as JSON" }))
+  text($("entity-state-time"), selected.at ? "at " + stamp(selected.at) : "")
+  show($("entity-state"), e.state, () => value(e.state, 2, { tabindex: "0", role: "region", "aria-label": "State as JSON" }))
   const more = e.reminderCount - e.reminders.length
   show($("entity-reminders"), [e.reminders, more], () => e.reminders.length && [
     h("h4", {}, "Pending reminders"),
@@ -315,8 +328,6 @@ const value = (v, indent, props = {}) => [
   v.note && h("p", { class: "hint" }, "Note: " + v.note),
 ].filter(Boolean)
 
-const stamp = (at) => (Number.isNaN(Date.parse(at)) ? at : `${new Date(at).toLocaleDateString("en-GB", { dateStyle: "medium" })} ${clock(at)}`)
-
 // prepare connects the controls. tokenChange is called after the panel has set or discarded the token.
 export function prepare(cluster, tokenChange) {
   model = cluster
@@ -325,7 +336,10 @@ export function prepare(cluster, tokenChange) {
     e.preventDefault()
     search()
   })
-  $("entity-next").addEventListener("click", () => list(listing).catch((e) => report(e, $("entity-error"))))
+  $("entity-next").addEventListener("click", () => {
+    const mine = listing
+    readPage(mine).then((page) => drawPage(mine, page, "No entities on this page."), (e) => report(e, $("entity-error")))
+  })
   $("entity-close").addEventListener("click", () => {
     close()
     $("entity-id").focus()
@@ -340,8 +354,9 @@ export function prepare(cluster, tokenChange) {
     refresh()
   })
   $("entity-at").addEventListener("change", (e) => {
-    const at = new Date(e.target.value)
-    Object.assign(selected, { end: null, at: Number.isNaN(at.getTime()) ? null : at.toISOString(), past: null })
+    // Entries show whole seconds, so the selected second is included.
+    const { value } = e.target, at = value && e.target.reportValidity() ? new Date(value + "Z").toISOString() : null
+    Object.assign(selected, { end: null, at: at?.replace(".000Z", ".999999999Z") ?? null, past: null })
     refresh()
   })
 }

@@ -293,10 +293,10 @@ matchMedia("(prefers-color-scheme: dark)").addEventListener("change", () => {
   render()
 })
 
-// Dev mode prints a link that contains the token. Remove it from the address bar.
+// A link refers to an entity, or contains the token if dev mode has printed it. Remove the token from the address bar.
 function takeLink() {
   const given = new URLSearchParams(location.hash.slice(1)).get("token")
-  if (!given) return
+  if (!given) return entities.openLink()
   history.replaceState(null, "", location.pathname + location.search)
   orders.takeToken(given)
 }

@@ -1,5 +1,5 @@
 // Current and recent problems, with their remedies.
-import { $, h, show, text, say, ms, clock, count, plural, withCode } from "./dom.js"
+import { $, h, show, text, say, ms, clock, date, count, plural, withCode } from "./dom.js"
 import { nodeName } from "./model.js"
 
 const shownPast = 4
@@ -60,7 +60,7 @@ function draw(level, word, summary) {
   text($("wrong-level"), word)
   text($("wrong-summary"), summary)
   show($("wrong-list"), problems, () => problems.map((p) => h("li", { class: p.level },
-    h("p", { class: "what" }, h("b", {}, p.what), h("time", { datetime: p.since }, `since ${clock(p.since)}`)),
+    h("p", { class: "what" }, h("b", {}, p.what), h("time", { datetime: p.since }, `since ${clock(p.since)} UTC`)),
     p.cause && h("p", { class: "cause" }, p.cause),
     h("dl", {}, row("Impact", withCode(p.callers)), row("Recovery", p.next), row("Action", /^holdfast /.test(p.do) ? h("code", {}, p.do) : p.do)))))
   $("wrong-past").hidden = !past.length
@@ -74,4 +74,4 @@ function draw(level, word, summary) {
 const row = (name, value) => h("div", {}, h("dt", {}, name), h("dd", {}, value))
 const line = (p) => h("li", {}, h("time", { datetime: p.since }, day(p.since) + clock(p.since)), h("span", { class: "long" }, p.ended ? ms(Date.parse(p.ended) - Date.parse(p.since)) : "?"),
   h("span", {}, p.ended && "Resolved: ", p.what, p.outcome && h("span", { class: "quiet" }, `. ${p.outcome[0].toUpperCase()}${p.outcome.slice(1)}.`)))
-const day = (at) => (new Date(at).toDateString() === new Date().toDateString() ? "" : new Date(at).toLocaleDateString("en-GB", { day: "numeric", month: "short" }) + " ")
+const day = (at) => (date(at) === date(Date.now()) ? "" : date(at) + " ")

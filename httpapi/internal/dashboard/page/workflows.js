@@ -1,5 +1,5 @@
 // Workflow counts by stage, a list of workflows, and the timeline of one of them.
-import { $, h, show, hide, keyed, text, count, plural, ms, clock, arrived } from "./dom.js"
+import { $, h, show, hide, keyed, text, count, plural, ms, stamp, arrived } from "./dom.js"
 import { get, offered } from "./api.js"
 
 const often = 5_000, shown = 50
@@ -97,7 +97,7 @@ export function timeline(w) {
   const began = Date.parse(w.began), end = w.ended ? Date.parse(w.ended) : Date.now(), whole = Math.max(end - began, 1)
   return [
     h("p", {}, tag(w.stage), " ", w.why),
-    h("p", { class: "quiet" }, [`started ${new Date(began).toLocaleDateString("en-GB")} ${clock(began)}`, w.ended ? `finished after ${ms(end - began)}` : `${ms(end - began)} ago`, w.rounds && `restarted ${plural(w.rounds, "time")}`, w.cancelled && `canceled${w.reason ? `: ${w.reason}` : ""}`, w.signals && `signals not received: ${w.signals.join(", ")}`].filter(Boolean).join(" · ")),
+    h("p", { class: "quiet" }, [`started ${stamp(w.began)}`, w.ended ? `finished after ${ms(end - began)}` : `${ms(end - began)} ago`, w.rounds && `restarted ${plural(w.rounds, "time")}`, w.cancelled && `canceled${w.reason ? `: ${w.reason}` : ""}`, w.signals && `signals not received: ${w.signals.join(", ")}`].filter(Boolean).join(" · ")),
     w.notUndone && h("p", {}, h("span", { class: "tag bad" }, "not compensated"), " ", w.notUndone.join(", ")),
     w.stage === "blocked" && h("p", { class: "quiet" }, "After fixing the cause, run ", h("span", { class: "mono" }, w.retryCommand)),
     w.count > (w.steps ?? []).length && h("p", { class: "quiet" }, `the last ${count(w.steps.length)} of ${count(w.count)} steps`),

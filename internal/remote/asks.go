@@ -2,10 +2,10 @@ package remote
 
 import "time"
 
-// Tick is the interval at which the deadlines of requests (asks) are checked. A request
+// tick is the interval at which the deadlines of requests (asks) are checked. A request
 // that gets no reply fails at most two ticks after its deadline, and never before the
 // deadline.
-const Tick = 10 * time.Millisecond
+const tick = 10 * time.Millisecond
 
 // wheelSize is the number of buckets of the deadline wheel. An ask that is due beyond
 // one turn stays in its bucket for further turns.
@@ -22,8 +22,8 @@ type askEntry struct {
 	sent       bool
 }
 
-// AskReply is the reply to an ask.
-type AskReply struct {
+// askReply is the reply to an ask.
+type askReply struct {
 	Ask     uint64
 	Payload []byte
 	Err     error
@@ -32,7 +32,7 @@ type AskReply struct {
 }
 
 // addAsk opens an entry for an ask and returns the ask's number.
-func (o *Outbox) addAsk(p Post) uint64 {
+func (o *outbox) addAsk(p Post) uint64 {
 	i := o.free
 	if i < 0 {
 		i = int32(len(o.entries))
@@ -45,7 +45,7 @@ func (o *Outbox) addAsk(p Post) uint64 {
 	s.done, s.size, s.sent = p.Done, len(p.Payload), false
 	// A deadline inside a tick is due at the tick's end; one in the past is due
 	// at the next tick.
-	s.due = max(int64((p.Deadline.Sub(o.start)+Tick-1)/Tick), o.tick+1)
+	s.due = max(int64((p.Deadline.Sub(o.start)+tick-1)/tick), o.tick+1)
 	b := &o.wheel[s.due%wheelSize]
 	s.prev, s.next = -1, *b
 	if *b >= 0 {
@@ -58,7 +58,7 @@ func (o *Outbox) addAsk(p Post) uint64 {
 }
 
 // findAsk returns the entry of a pending ask, or nil if it has completed.
-func (o *Outbox) findAsk(ask uint64) *askEntry {
+func (o *outbox) findAsk(ask uint64) *askEntry {
 	i := int64(ask&0xffffffff) - 1
 	if i < 0 || i >= int64(len(o.entries)) {
 		return nil
@@ -70,7 +70,7 @@ func (o *Outbox) findAsk(ask uint64) *askEntry {
 }
 
 // releaseAsk frees the entry of an open ask.
-func (o *Outbox) releaseAsk(ask uint64) {
+func (o *outbox) releaseAsk(ask uint64) {
 	i := int32(ask&0xffffffff) - 1
 	s := &o.entries[i]
 	if s.prev >= 0 {
@@ -89,10 +89,10 @@ func (o *Outbox) releaseAsk(ask uint64) {
 }
 
 // Expire fails the asks whose deadline has passed. It returns the number of open asks.
-func (o *Outbox) Expire(now time.Time) int {
-	var due []AskReply
+func (o *outbox) Expire(now time.Time) int {
+	var due []askReply
 	o.mu.Lock()
-	to := int64(now.Sub(o.start) / Tick)
+	to := int64(now.Sub(o.start) / tick)
 	from := max(o.tick+1, to-wheelSize+1)
 	for t := from; t <= to && o.asks > 0; t++ {
 		for i := o.wheel[t%wheelSize]; i >= 0; {
@@ -118,9 +118,9 @@ func (o *Outbox) Expire(now time.Time) int {
 }
 
 // LoseSent fails the asks that were sent on a connection that broke.
-func (o *Outbox) LoseSent(text string) {
+func (o *outbox) LoseSent(text string) {
 	o.mu.Lock()
-	var lost []AskReply
+	var lost []askReply
 	for i := range o.entries {
 		if s := &o.entries[i]; s.done != nil && s.sent {
 			lost = append(lost, o.failAsk(int32(i), &Error{Code: CodeLaneLost, Text: text}))
@@ -132,16 +132,16 @@ func (o *Outbox) LoseSent(text string) {
 }
 
 // notifyFailed calls the Done functions of failed asks.
-func notifyFailed(failed []AskReply) {
+func notifyFailed(failed []askReply) {
 	for _, r := range failed {
 		r.done(nil, r.Err)
 	}
 }
 
 // failAsk releases entry i and returns how its ask ends: with err when it was sent, otherwise with CodeNotSent.
-func (o *Outbox) failAsk(i int32, err *Error) AskReply {
+func (o *outbox) failAsk(i int32, err *Error) askReply {
 	s := &o.entries[i]
-	r := AskReply{Err: err, done: s.done}
+	r := askReply{Err: err, done: s.done}
 	if !s.sent {
 		if err.Code == CodeTimeout && err.Err == nil {
 			err.Text = "the deadline passed while the message was queued"

@@ -7,26 +7,24 @@ import (
 	"time"
 )
 
-// Deadlines enforces the deadlines of the requests (asks) in each [Outbox] of a
-// transport. It sleeps until a deadline has passed, and then fails the overdue requests
-// once per [Tick] until no request is waiting for a reply. Create one with [NewDeadlines];
-// the zero value is not usable.
-type Deadlines struct {
+// deadlines enforces the deadlines of the requests (asks) in each [outbox] of an endpoint. It sleeps until a deadline
+// has passed, and then fails the overdue requests once per [tick] until no request is waiting for a reply.
+type deadlines struct {
 	timer *time.Timer
 	// earliest is the deadline for which timer is set, or nil.
 	earliest atomic.Pointer[time.Time]
 
 	mu    sync.Mutex
-	boxes map[*Outbox]struct{}
+	boxes map[*outbox]struct{}
 }
 
-// NewDeadlines returns a Deadlines without outboxes.
-func NewDeadlines() *Deadlines {
-	return &Deadlines{timer: time.NewTimer(Tick), boxes: map[*Outbox]struct{}{}}
+// newDeadlines returns a deadlines without outboxes.
+func newDeadlines() *deadlines {
+	return &deadlines{timer: time.NewTimer(tick), boxes: map[*outbox]struct{}{}}
 }
 
 // Run expires asks until ctx is done.
-func (d *Deadlines) Run(ctx context.Context) {
+func (d *deadlines) Run(ctx context.Context) {
 	for {
 		select {
 		case <-d.timer.C:
@@ -42,9 +40,9 @@ func (d *Deadlines) Run(ctx context.Context) {
 }
 
 // expire fails the overdue asks and returns the number of open ones.
-func (d *Deadlines) expire(now time.Time) int {
+func (d *deadlines) expire(now time.Time) int {
 	d.mu.Lock()
-	boxes := make([]*Outbox, 0, len(d.boxes))
+	boxes := make([]*outbox, 0, len(d.boxes))
 	for o := range d.boxes {
 		boxes = append(boxes, o)
 	}
@@ -57,7 +55,7 @@ func (d *Deadlines) expire(now time.Time) int {
 }
 
 // checkAfter makes Run check the asks at most one tick after deadline.
-func (d *Deadlines) checkAfter(deadline time.Time) {
+func (d *deadlines) checkAfter(deadline time.Time) {
 	if d.covers(deadline) {
 		return
 	}
@@ -66,23 +64,23 @@ func (d *Deadlines) checkAfter(deadline time.Time) {
 	defer d.mu.Unlock()
 	if !d.covers(deadline) {
 		d.earliest.Store(new(deadline))
-		d.timer.Reset(time.Until(deadline.Add(Tick)))
+		d.timer.Reset(time.Until(deadline.Add(tick)))
 	}
 }
 
 // covers reports whether the timer is set for deadline or an earlier one.
-func (d *Deadlines) covers(deadline time.Time) bool {
+func (d *deadlines) covers(deadline time.Time) bool {
 	earliest := d.earliest.Load()
 	return earliest != nil && !earliest.After(deadline)
 }
 
-func (d *Deadlines) add(o *Outbox) {
+func (d *deadlines) add(o *outbox) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.boxes[o] = struct{}{}
 }
 
-func (d *Deadlines) remove(o *Outbox) {
+func (d *deadlines) remove(o *outbox) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	delete(d.boxes, o)

@@ -1,6 +1,7 @@
 package remote_test
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/holdfast-go/holdfast/cluster/member"
@@ -15,7 +16,7 @@ type overTCP struct {
 	grpc bool
 }
 
-func (o overTCP) New(t *testing.T, id member.NodeID, addr string, b remote.Bounds) remotetest.Subject {
+func (o overTCP) open(t *testing.T, id member.NodeID, addr string, b remote.Bounds) *remote.Endpoint {
 	t.Helper()
 	if addr == "" {
 		addr = "127.0.0.1:0"
@@ -28,18 +29,38 @@ func (o overTCP) New(t *testing.T, id member.NodeID, addr string, b remote.Bound
 	return e
 }
 
-func (overTCP) Kill(s remotetest.Subject) {
-	if e, ok := s.(*remote.Endpoint); ok {
-		e.Kill()
+func (overTCP) kill(e *remote.Endpoint) { e.Kill() }
+
+// inMemory creates endpoints on a simulated network.
+type inMemory struct {
+	net   *remotetest.Network
+	hosts int
+}
+
+func (m *inMemory) open(t *testing.T, id member.NodeID, addr string, b remote.Bounds) *remote.Endpoint {
+	t.Helper()
+	if addr == "" {
+		m.hosts++
+		addr = fmt.Sprintf("10.0.0.%d:25520", m.hosts)
 	}
+	n := m.net.NodeWith(member.Node{ID: id, Addr: addr}, b)
+	t.Cleanup(func() { _ = n.Close() })
+	return n.Endpoint
+}
+
+func (m *inMemory) kill(e *remote.Endpoint) { m.net.Kill(e.Self()) }
+
+func TestTransportSuiteInMemory(t *testing.T) {
+	slowtest.Skip(t)
+	runSuite(t, func() network { return &inMemory{net: remotetest.NewNetwork(1)} })
 }
 
 func TestTransportSuite(t *testing.T) {
 	slowtest.Skip(t)
-	remotetest.Run(t, func(*testing.T) remotetest.Factory { return overTCP{} })
+	runSuite(t, func() network { return overTCP{} })
 }
 
 func TestTransportSuiteOverGRPC(t *testing.T) {
 	slowtest.Skip(t)
-	remotetest.Run(t, func(*testing.T) remotetest.Factory { return overTCP{grpc: true} })
+	runSuite(t, func() network { return overTCP{grpc: true} })
 }

@@ -47,10 +47,9 @@ const maxAsk = time.Hour
 // frameCost is the size that a message adds to a batch besides its payload.
 const frameCost = 48
 
-// Outbox is a building block for implementations of [Transport]. It holds the outgoing
-// messages of one [Lane] in a bounded queue, and tracks the requests (asks) that are
-// waiting for a reply. It has no connection and starts no goroutines. The transport calls
-// Take to get the messages to send, and Complete to deliver the replies.
+// An outbox holds the outgoing messages of one [Lane] in a bounded queue, and tracks the requests (asks) that are
+// waiting for a reply. It has no connection and starts no goroutines. The lane calls Take to get the messages to
+// send, and Complete to deliver the replies.
 //
 // The methods are safe for concurrent use, except that only one goroutine at a time may
 // call Take.
@@ -62,9 +61,9 @@ const frameCost = 48
 //
 // For every ask that Post accepted, Done is called exactly once, and never while a lock
 // is held.
-type Outbox struct {
+type outbox struct {
 	bounds    Bounds
-	deadlines *Deadlines
+	deadlines *deadlines
 	start     time.Time
 	wake      wait.Signal
 
@@ -109,8 +108,8 @@ type queued struct {
 // gone marks the gap of a message that has left the queue. No ask has this number.
 const gone = ^uint64(0)
 
-// Outgoing is a message that Take returned for sending.
-type Outgoing struct {
+// outgoing is a message that Take returned for sending.
+type outgoing struct {
 	Service Service
 	Payload []byte
 	// Ask identifies the ask in Complete. It is 0 for a tell.
@@ -121,9 +120,9 @@ type Outgoing struct {
 	order Order
 }
 
-// NewOutbox returns an empty outbox whose asks are expired by d.
-func NewOutbox(b Bounds, d *Deadlines) *Outbox {
-	o := &Outbox{bounds: b.WithDefaults(), deadlines: d, start: time.Now(), wake: wait.NewSignal(), free: -1, passing: passedOrders{}}
+// newOutbox returns an empty outbox whose asks are expired by d.
+func newOutbox(b Bounds, d *deadlines) *outbox {
+	o := &outbox{bounds: b.WithDefaults(), deadlines: d, start: time.Now(), wake: wait.NewSignal(), free: -1, passing: passedOrders{}}
 	for i := range o.wheel {
 		o.wheel[i] = -1
 	}
@@ -137,10 +136,10 @@ func NewOutbox(b Bounds, d *Deadlines) *Outbox {
 const sendAtOnce = 32
 
 // Wake returns a channel that receives a value when Take has messages to return.
-func (o *Outbox) Wake() <-chan struct{} { return o.wake }
+func (o *outbox) Wake() <-chan struct{} { return o.wake }
 
 // Post queues a message like [Lane.Post], and returns the number of the ask.
-func (o *Outbox) Post(p Post) (ask uint64, err error) {
+func (o *outbox) Post(p Post) (ask uint64, err error) {
 	if len(p.Payload) > o.bounds.MaxMessage {
 		return 0, &Error{Code: CodeTooLarge, Text: fmt.Sprintf("payload for %q has %d bytes, the bound is %d: send it in parts or raise MaxMessage on all nodes", p.Service, len(p.Payload), o.bounds.MaxMessage)}
 	}
@@ -197,14 +196,14 @@ func (o *Outbox) Post(p Post) (ask uint64, err error) {
 }
 
 // Flush is [Flusher.Flush] for a transport that always sends in its own goroutine.
-func (o *Outbox) Flush() {
+func (o *outbox) Flush() {
 	if o.held.Load() && o.held.Swap(false) {
 		o.wake.Notify()
 	}
 }
 
 // Unanswered is [Lane.Unanswered].
-func (o *Outbox) Unanswered() time.Duration {
+func (o *outbox) Unanswered() time.Duration {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.since.IsZero() {
@@ -214,7 +213,7 @@ func (o *Outbox) Unanswered() time.Duration {
 }
 
 // queueLen returns the number of queued messages.
-func (o *Outbox) queueLen() int {
+func (o *outbox) queueLen() int {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.live
@@ -222,14 +221,14 @@ func (o *Outbox) queueLen() int {
 
 // expectsMore reports whether to wait for more messages. None follows if a single caller waits for the only
 // ask, and to yield may wake a thread.
-func (o *Outbox) expectsMore() bool {
+func (o *outbox) expectsMore() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.live < sendAtOnce && (o.asks > 1 || o.live > o.asks)
 }
 
 // WaitRoom is [Lane.WaitRoom].
-func (o *Outbox) WaitRoom(ctx context.Context) error {
+func (o *outbox) WaitRoom(ctx context.Context) error {
 	for {
 		o.mu.Lock()
 		if o.closed {
@@ -256,14 +255,14 @@ func (o *Outbox) WaitRoom(ctx context.Context) error {
 
 // Ask posts an ask, waiting for room in the queue if necessary, and blocks until
 // the reply arrives or ctx is done.
-func (o *Outbox) Ask(ctx context.Context, s Service, payload []byte) ([]byte, error) {
+func (o *outbox) Ask(ctx context.Context, s Service, payload []byte) ([]byte, error) {
 	deadline, ok := ctx.Deadline()
 	if !ok {
 		deadline = time.Now().Add(maxAsk)
 	}
-	replies := make(chan AskReply, 1)
+	replies := make(chan askReply, 1)
 	post := Post{Service: s, Payload: payload, Deadline: deadline, Done: func(payload []byte, err error) {
-		replies <- AskReply{Payload: payload, Err: err}
+		replies <- askReply{Payload: payload, Err: err}
 	}}
 	ask, err := o.Post(post)
 	for errors.Is(err, ErrQueueFull) {
@@ -288,7 +287,7 @@ func (o *Outbox) Ask(ctx context.Context, s Service, payload []byte) ([]byte, er
 
 // Cancel fails an open ask: with CodeTimeout when it was sent, otherwise with
 // CodeNotSent.
-func (o *Outbox) Cancel(ask uint64, cause error) {
+func (o *outbox) Cancel(ask uint64, cause error) {
 	o.mu.Lock()
 	if o.findAsk(ask) == nil {
 		o.mu.Unlock()
@@ -305,20 +304,20 @@ func (o *Outbox) Cancel(ask uint64, cause error) {
 // returns the extended slice. A message larger than maxBytes is returned without any
 // other messages. Requests whose deadline has passed are skipped.
 //
-// While [Outbox.Complete] is delivering replies, the callers are likely to post more
+// While [outbox.Complete] is delivering replies, the callers are likely to post more
 // messages. Take therefore leaves a small batch in the queue during that time, so that
 // the batch can grow.
 //
 // Small messages overtake large ones if their [Order] allows it. If both kinds are
 // queued, calls to Take alternate between a batch of small messages and one large
 // message.
-func (o *Outbox) Take(into []Outgoing, maxBytes int, now time.Time) []Outgoing {
+func (o *outbox) Take(into []outgoing, maxBytes int, now time.Time) []outgoing {
 	return o.takePassing(into, maxBytes, now, Order{})
 }
 
 // takePassing is Take while a large message is being sent, and returns only messages that may pass it.
 // sending is its order, or zero when there is none.
-func (o *Outbox) takePassing(into []Outgoing, maxBytes int, now time.Time, sending Order) []Outgoing {
+func (o *outbox) takePassing(into []outgoing, maxBytes int, now time.Time, sending Order) []outgoing {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	// Callers that are receiving replies will probably send again, so wait for a larger batch.
@@ -388,9 +387,9 @@ func (o *Outbox) takePassing(into []Outgoing, maxBytes int, now time.Time, sendi
 }
 
 // dequeue takes a message out of the queue for sending.
-func (o *Outbox) dequeue(i int) Outgoing {
+func (o *outbox) dequeue(i int) outgoing {
 	q := &o.queue[i]
-	out := Outgoing{Service: q.service, Payload: q.payload, Ask: q.ask, Deadline: q.deadline, order: q.order}
+	out := outgoing{Service: q.service, Payload: q.payload, Ask: q.ask, Deadline: q.deadline, order: q.order}
 	if s := o.findAsk(q.ask); s != nil {
 		s.sent, s.size = true, -1
 	}
@@ -400,7 +399,7 @@ func (o *Outbox) dequeue(i int) Outgoing {
 }
 
 // drop removes a message and leaves a gap in the queue.
-func (o *Outbox) drop(i int) {
+func (o *outbox) drop(i int) {
 	o.queue[i] = queued{ask: gone}
 	if i == o.head {
 		o.head++
@@ -408,7 +407,7 @@ func (o *Outbox) drop(i int) {
 }
 
 // adjustTotals adds n messages with such a payload to the queue's totals.
-func (o *Outbox) adjustTotals(payload, n int) {
+func (o *outbox) adjustTotals(payload, n int) {
 	o.live += n
 	if isLarge(payload) {
 		o.large += n * payload
@@ -419,7 +418,7 @@ func (o *Outbox) adjustTotals(payload, n int) {
 
 // Complete delivers replies to their asks, in order. Replies to asks that have
 // already completed are dropped.
-func (o *Outbox) Complete(replies []AskReply) {
+func (o *outbox) Complete(replies []askReply) {
 	o.mu.Lock()
 	for i := range replies {
 		r := &replies[i]
@@ -455,7 +454,7 @@ func (o *Outbox) Complete(replies []AskReply) {
 }
 
 // Seal rejects new messages. Pending asks remain pending until Close.
-func (o *Outbox) Seal() {
+func (o *outbox) Seal() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.closed = true
@@ -467,7 +466,7 @@ func (o *Outbox) Seal() {
 
 // Close seals the outbox and fails all open asks, from the calling goroutine. It
 // returns how many tells were still queued.
-func (o *Outbox) Close(text string) (tells int) {
+func (o *outbox) Close(text string) (tells int) {
 	o.Seal()
 	o.mu.Lock()
 	for _, q := range o.queue[o.head:] {
@@ -476,7 +475,7 @@ func (o *Outbox) Close(text string) (tells int) {
 		}
 	}
 
-	var lost []AskReply
+	var lost []askReply
 	for i := range o.entries {
 		if o.entries[i].done != nil {
 			lost = append(lost, o.failAsk(int32(i), &Error{Code: CodeLaneLost, Text: text, Err: ErrClosed}))
@@ -491,7 +490,7 @@ func (o *Outbox) Close(text string) (tells int) {
 }
 
 // Reopen makes an outbox accept messages again after Close. It does nothing if the outbox is open.
-func (o *Outbox) Reopen() {
+func (o *outbox) Reopen() {
 	o.deadlines.add(o)
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -501,7 +500,7 @@ func (o *Outbox) Reopen() {
 }
 
 // hasRoom reports whether a message with such a payload can be queued.
-func (o *Outbox) hasRoom(payload int) bool {
+func (o *outbox) hasRoom(payload int) bool {
 	bytes := o.small
 	if isLarge(payload) {
 		bytes = o.large
@@ -510,9 +509,9 @@ func (o *Outbox) hasRoom(payload int) bool {
 }
 
 // hasRoomForAll reports whether any message can be queued.
-func (o *Outbox) hasRoomForAll() bool { return o.hasRoom(0) && o.hasRoom(partBytes) }
+func (o *outbox) hasRoomForAll() bool { return o.hasRoom(0) && o.hasRoom(partBytes) }
 
-func (o *Outbox) signalRoom() {
+func (o *outbox) signalRoom() {
 	if o.room != nil && o.hasRoomForAll() {
 		close(o.room)
 		o.room = nil
@@ -521,14 +520,14 @@ func (o *Outbox) signalRoom() {
 
 // compactIfSparse drops the messages of completed asks once they outnumber the others, so
 // that a disconnected lane's queue does not grow as asks time out.
-func (o *Outbox) compactIfSparse() {
+func (o *outbox) compactIfSparse() {
 	if len(o.queue)-o.head > 2*o.live+64 {
 		o.compact()
 	}
 }
 
 // compact moves the live messages to the front of the queue.
-func (o *Outbox) compact() {
+func (o *outbox) compact() {
 	n := 0
 	for _, q := range o.queue[o.head:] {
 		if q.ask != 0 && o.findAsk(q.ask) == nil {

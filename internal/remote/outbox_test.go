@@ -1,4 +1,4 @@
-package remote_test
+package remote
 
 import (
 	"context"
@@ -10,8 +10,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/holdfast-go/holdfast/internal/remote"
 )
 
 // ending records how asks ended.
@@ -25,9 +23,9 @@ func (e *ending) done(_ []byte, err error) {
 	e.err = err
 }
 
-func newOutbox(b remote.Bounds) *remote.Outbox { return remote.NewOutbox(b, remote.NewDeadlines()) }
+func newTestOutbox(b Bounds) *outbox { return newOutbox(b, newDeadlines()) }
 
-func mustPost(t *testing.T, o *remote.Outbox, p remote.Post) uint64 {
+func mustPost(t *testing.T, o *outbox, p Post) uint64 {
 	t.Helper()
 	ask, err := o.Post(p)
 	if err != nil {
@@ -36,18 +34,18 @@ func mustPost(t *testing.T, o *remote.Outbox, p remote.Post) uint64 {
 	return ask
 }
 
-func wantEnding(t *testing.T, e *ending, want remote.Code) {
+func wantEnding(t *testing.T, e *ending, want Code) {
 	t.Helper()
-	var err *remote.Error
+	var err *Error
 	if e.count != 1 || !errors.As(e.err, &err) || err.Code != want {
 		t.Errorf("got %d calls of Done, the last with %v, want 1 with code %q", e.count, e.err, want)
 	}
 }
 
 func TestBatchSizeIsLimited(t *testing.T) {
-	o := newOutbox(remote.Bounds{})
+	o := newTestOutbox(Bounds{})
 	for _, size := range []int{100, 100, 5000, 100, 700, 100} {
-		mustPost(t, o, remote.Post{Service: "s", Payload: make([]byte, size)})
+		mustPost(t, o, Post{Service: "s", Payload: make([]byte, size)})
 	}
 	var got []string
 	for {
@@ -68,13 +66,13 @@ func TestBatchSizeIsLimited(t *testing.T) {
 }
 
 func TestOvertakingMessagesKeepOrder(t *testing.T) {
-	together := func(a, b remote.Order) bool {
+	together := func(a, b Order) bool {
 		return a.Group == 0 || b.Group == 0 || (a.Group == b.Group && (a.Key == 0 || b.Key == 0 || a.Key == b.Key))
 	}
 	for seed := range uint64(40) {
 		rnd := rand.New(rand.NewPCG(seed, 0))
-		o := newOutbox(remote.Bounds{})
-		var orders []remote.Order // of the messages, whose payloads begin with their number
+		o := newTestOutbox(Bounds{})
+		var orders []Order // of the messages, whose payloads begin with their number
 		var got []int
 		passed := 0
 		for len(got) < 300 {
@@ -83,12 +81,12 @@ func TestOvertakingMessagesKeepOrder(t *testing.T) {
 				if rnd.IntN(4) == 0 {
 					size = 64 << 10
 				}
-				order := remote.Order{Group: uint64(rnd.IntN(8)), Key: uint64(rnd.IntN(4))}
+				order := Order{Group: uint64(rnd.IntN(8)), Key: uint64(rnd.IntN(4))}
 				if order.Group == 0 && rnd.IntN(4) > 0 {
 					order.Group = 9
 				}
 				payload := binary.BigEndian.AppendUint64(make([]byte, 0, size), uint64(len(orders)))
-				mustPost(t, o, remote.Post{Payload: payload[:size], Order: order})
+				mustPost(t, o, Post{Payload: payload[:size], Order: order})
 				orders = append(orders, order)
 				continue
 			}
@@ -118,29 +116,29 @@ func TestAskEndsExactlyOnce(t *testing.T) {
 	cause := errors.New("enough")
 	for name, c := range map[string]struct {
 		deadline time.Time
-		end      func(o *remote.Outbox, ask uint64)
-		want     remote.Code
+		end      func(o *outbox, ask uint64)
+		want     Code
 	}{
-		"it expires in the queue":       {past, func(o *remote.Outbox, _ uint64) { o.Expire(time.Now().Add(time.Second)) }, remote.CodeNotSent},
-		"it expires at Take":            {past, func(o *remote.Outbox, _ uint64) { o.Take(nil, 100, time.Now()); o.Expire(time.Now().Add(time.Second)) }, remote.CodeNotSent},
-		"it expires after sending":      {later, func(o *remote.Outbox, _ uint64) { o.Take(nil, 100, time.Now()); o.Expire(later.Add(time.Second)) }, remote.CodeTimeout},
-		"it is cancelled in the queue":  {later, func(o *remote.Outbox, ask uint64) { o.Cancel(ask, cause) }, remote.CodeNotSent},
-		"it is cancelled after sending": {later, func(o *remote.Outbox, ask uint64) { o.Take(nil, 100, time.Now()); o.Cancel(ask, cause) }, remote.CodeTimeout},
-		"its connection breaks":         {later, func(o *remote.Outbox, _ uint64) { o.Take(nil, 100, time.Now()); o.LoseSent("broke") }, remote.CodeLaneLost},
-		"the lane closes unsent":        {later, func(o *remote.Outbox, _ uint64) { o.Close("over") }, remote.CodeNotSent},
-		"the lane closes when sent":     {later, func(o *remote.Outbox, _ uint64) { o.Take(nil, 100, time.Now()); o.Close("over") }, remote.CodeLaneLost},
-		"a reply comes": {later, func(o *remote.Outbox, ask uint64) {
+		"it expires in the queue":       {past, func(o *outbox, _ uint64) { o.Expire(time.Now().Add(time.Second)) }, CodeNotSent},
+		"it expires at Take":            {past, func(o *outbox, _ uint64) { o.Take(nil, 100, time.Now()); o.Expire(time.Now().Add(time.Second)) }, CodeNotSent},
+		"it expires after sending":      {later, func(o *outbox, _ uint64) { o.Take(nil, 100, time.Now()); o.Expire(later.Add(time.Second)) }, CodeTimeout},
+		"it is cancelled in the queue":  {later, func(o *outbox, ask uint64) { o.Cancel(ask, cause) }, CodeNotSent},
+		"it is cancelled after sending": {later, func(o *outbox, ask uint64) { o.Take(nil, 100, time.Now()); o.Cancel(ask, cause) }, CodeTimeout},
+		"its connection breaks":         {later, func(o *outbox, _ uint64) { o.Take(nil, 100, time.Now()); o.LoseSent("broke") }, CodeLaneLost},
+		"the lane closes unsent":        {later, func(o *outbox, _ uint64) { o.Close("over") }, CodeNotSent},
+		"the lane closes when sent":     {later, func(o *outbox, _ uint64) { o.Take(nil, 100, time.Now()); o.Close("over") }, CodeLaneLost},
+		"a reply comes": {later, func(o *outbox, ask uint64) {
 			o.Take(nil, 100, time.Now())
-			o.Complete([]remote.AskReply{{Ask: ask, Err: &remote.Error{Code: "reply"}}})
+			o.Complete([]askReply{{Ask: ask, Err: &Error{Code: "reply"}}})
 		}, "reply"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			o := newOutbox(remote.Bounds{})
+			o := newTestOutbox(Bounds{})
 			e := new(ending)
-			ask := mustPost(t, o, remote.Post{Service: "s", Deadline: c.deadline, Done: e.done})
+			ask := mustPost(t, o, Post{Service: "s", Deadline: c.deadline, Done: e.done})
 			c.end(o, ask)
 			wantEnding(t, e, c.want)
-			o.Complete([]remote.AskReply{{Ask: ask}})
+			o.Complete([]askReply{{Ask: ask}})
 			o.Cancel(ask, cause)
 			o.LoseSent("again")
 			o.Expire(later.Add(time.Hour))
@@ -151,39 +149,39 @@ func TestAskEndsExactlyOnce(t *testing.T) {
 }
 
 func TestLateReplyDoesNotEndNewerAsk(t *testing.T) {
-	o := newOutbox(remote.Bounds{})
+	o := newTestOutbox(Bounds{})
 	first, second := new(ending), new(ending)
 	deadline := time.Now().Add(time.Minute)
-	ask := mustPost(t, o, remote.Post{Deadline: deadline, Done: first.done})
+	ask := mustPost(t, o, Post{Deadline: deadline, Done: first.done})
 	o.Take(nil, 100, time.Now())
 	o.Cancel(ask, errors.New("enough"))
-	again := mustPost(t, o, remote.Post{Deadline: deadline, Done: second.done})
+	again := mustPost(t, o, Post{Deadline: deadline, Done: second.done})
 	o.Take(nil, 100, time.Now())
 	if again == ask {
 		t.Fatalf("got number %d twice, want another one", ask)
 	}
 
-	o.Complete([]remote.AskReply{{Ask: ask}, {Ask: 0}, {Ask: 1 << 40}, {Ask: ^uint64(0)}})
+	o.Complete([]askReply{{Ask: ask}, {Ask: 0}, {Ask: 1 << 40}, {Ask: ^uint64(0)}})
 	if second.count != 0 {
 		t.Errorf("got %d calls of Done after foreign replies, want 0", second.count)
 	}
-	o.Complete([]remote.AskReply{{Ask: again}})
+	o.Complete([]askReply{{Ask: again}})
 	if second.count != 1 || second.err != nil {
 		t.Errorf("got %d calls of Done, %v, want 1 without error", second.count, second.err)
 	}
 }
 
 func TestFollowUpAsksAreBatched(t *testing.T) {
-	o := newOutbox(remote.Bounds{})
+	o := newTestOutbox(Bounds{})
 	deadline := time.Now().Add(time.Minute)
-	var replies []remote.AskReply
+	var replies []askReply
 	taken := 0
 	for range 100 {
 		again := func([]byte, error) {
-			mustPost(t, o, remote.Post{Deadline: deadline, Done: func([]byte, error) {}})
+			mustPost(t, o, Post{Deadline: deadline, Done: func([]byte, error) {}})
 			taken += len(o.Take(nil, 1<<20, time.Now()))
 		}
-		replies = append(replies, remote.AskReply{Ask: mustPost(t, o, remote.Post{Deadline: deadline, Done: again})})
+		replies = append(replies, askReply{Ask: mustPost(t, o, Post{Deadline: deadline, Done: again})})
 	}
 
 	o.Take(nil, 1<<20, time.Now())
@@ -205,14 +203,14 @@ func TestFollowUpAsksAreBatched(t *testing.T) {
 }
 
 func TestAsksExpiredInQueueFreeTheirRoom(t *testing.T) {
-	o := newOutbox(remote.Bounds{QueueLen: 10})
+	o := newTestOutbox(Bounds{QueueLen: 10})
 	now := time.Now()
 	ended := 0
 	for range 1000 {
 		for range 10 {
-			mustPost(t, o, remote.Post{Payload: make([]byte, 10), Deadline: now.Add(time.Millisecond), Done: func([]byte, error) { ended++ }})
+			mustPost(t, o, Post{Payload: make([]byte, 10), Deadline: now.Add(time.Millisecond), Done: func([]byte, error) { ended++ }})
 		}
-		if _, err := o.Post(remote.Post{}); !errors.Is(err, remote.ErrQueueFull) {
+		if _, err := o.Post(Post{}); !errors.Is(err, ErrQueueFull) {
 			t.Fatalf("Post over the bound: got %v, want ErrQueueFull", err)
 		}
 		now = now.Add(time.Second)
@@ -222,7 +220,7 @@ func TestAsksExpiredInQueueFreeTheirRoom(t *testing.T) {
 	if ended != 10000 {
 		t.Errorf("got %d asks ended, want 10000", ended)
 	}
-	mustPost(t, o, remote.Post{Service: "last"})
+	mustPost(t, o, Post{Service: "last"})
 	if batch := o.Take(nil, 100, now); len(batch) != 1 || batch[0].Service != "last" {
 		t.Errorf("got %v, want the one live message", batch)
 	}
@@ -230,20 +228,20 @@ func TestAsksExpiredInQueueFreeTheirRoom(t *testing.T) {
 
 func TestOutboxLimits(t *testing.T) {
 	for name, c := range map[string]struct {
-		bounds remote.Bounds
-		post   remote.Post
+		bounds Bounds
+		post   Post
 		fits   int
 	}{
-		"messages": {remote.Bounds{QueueLen: 3}, remote.Post{}, 3},
-		"bytes":    {remote.Bounds{QueueBytes: 25}, remote.Post{Payload: make([]byte, 10)}, 3},
-		"asks":     {remote.Bounds{MaxAsks: 3}, remote.Post{Deadline: time.Now().Add(time.Minute), Done: func([]byte, error) {}}, 3},
+		"messages": {Bounds{QueueLen: 3}, Post{}, 3},
+		"bytes":    {Bounds{QueueBytes: 25}, Post{Payload: make([]byte, 10)}, 3},
+		"asks":     {Bounds{MaxAsks: 3}, Post{Deadline: time.Now().Add(time.Minute), Done: func([]byte, error) {}}, 3},
 	} {
 		t.Run(name, func(t *testing.T) {
-			o := newOutbox(c.bounds)
+			o := newTestOutbox(c.bounds)
 			for range c.fits {
 				mustPost(t, o, c.post)
 			}
-			if _, err := o.Post(c.post); !errors.Is(err, remote.ErrQueueFull) {
+			if _, err := o.Post(c.post); !errors.Is(err, ErrQueueFull) {
 				t.Errorf("one more: got %v, want ErrQueueFull", err)
 			}
 
@@ -254,7 +252,7 @@ func TestOutboxLimits(t *testing.T) {
 			}
 
 			o.Close("over")
-			if err := o.WaitRoom(context.Background()); !errors.Is(err, remote.ErrClosed) {
+			if err := o.WaitRoom(context.Background()); !errors.Is(err, ErrClosed) {
 				t.Errorf("WaitRoom after Close: got %v, want ErrClosed", err)
 			}
 		})
@@ -263,17 +261,17 @@ func TestOutboxLimits(t *testing.T) {
 
 func TestAskExpiresWithinTwoTicks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := remote.NewDeadlines()
+		d := newDeadlines()
 		ctx, cancel := context.WithCancel(context.Background())
 		ran := make(chan struct{})
 		go func() { d.Run(ctx); close(ran) }()
-		o := remote.NewOutbox(remote.Bounds{}, d)
+		o := newOutbox(Bounds{}, d)
 		synctest.Wait() // it sleeps
 		for _, wait := range []time.Duration{0, time.Millisecond, 9 * time.Millisecond, 10 * time.Millisecond, 11 * time.Millisecond, 777 * time.Millisecond, 5120 * time.Millisecond, 5121 * time.Millisecond, time.Minute} {
 			start := time.Now()
 			took := make(chan time.Duration, 1)
-			mustPost(t, o, remote.Post{Deadline: start.Add(wait), Done: func([]byte, error) { took <- time.Since(start) }})
-			if got := <-took; got < wait || got > wait+2*remote.Tick {
+			mustPost(t, o, Post{Deadline: start.Add(wait), Done: func([]byte, error) { took <- time.Since(start) }})
+			if got := <-took; got < wait || got > wait+2*tick {
 				t.Errorf("an ask with %s: got its end after %s, want within two ticks", wait, got)
 			}
 		}
@@ -285,9 +283,9 @@ func TestAskExpiresWithinTwoTicks(t *testing.T) {
 // Deadlines arrive in any order, and the ask for which the timer was set may have finished.
 func TestOverlappingAsksExpireWithinTwoTicks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := remote.NewDeadlines()
+		d := newDeadlines()
 		go d.Run(t.Context())
-		boxes := []*remote.Outbox{remote.NewOutbox(remote.Bounds{}, d), remote.NewOutbox(remote.Bounds{}, d)}
+		boxes := []*outbox{newOutbox(Bounds{}, d), newOutbox(Bounds{}, d)}
 
 		const asks = 2000
 		r := rand.New(rand.NewPCG(1, 1))
@@ -296,8 +294,8 @@ func TestOverlappingAsksExpireWithinTwoTicks(t *testing.T) {
 		for i := range asks {
 			o, canceled := boxes[i%2], i%3 == 0
 			deadline := time.Now().Add(delay())
-			ask := mustPost(t, o, remote.Post{Deadline: deadline, Done: func([]byte, error) {
-				if late := time.Since(deadline); !canceled && (late < 0 || late > 2*remote.Tick) {
+			ask := mustPost(t, o, Post{Deadline: deadline, Done: func([]byte, error) {
+				if late := time.Since(deadline); !canceled && (late < 0 || late > 2*tick) {
 					t.Errorf("ask %d ended %s after its deadline, want within two ticks", i, late)
 				}
 				ended <- struct{}{}
@@ -315,7 +313,7 @@ func TestOverlappingAsksExpireWithinTwoTicks(t *testing.T) {
 
 func TestUnansweredCountsSinceLastReply(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		o := newOutbox(remote.Bounds{})
+		o := newTestOutbox(Bounds{})
 		second := func() { time.Sleep(time.Second) }
 		want := func(d time.Duration) {
 			t.Helper()
@@ -324,16 +322,16 @@ func TestUnansweredCountsSinceLastReply(t *testing.T) {
 			}
 		}
 		ask := func() uint64 {
-			return mustPost(t, o, remote.Post{Deadline: time.Now().Add(time.Hour), Done: func([]byte, error) {}})
+			return mustPost(t, o, Post{Deadline: time.Now().Add(time.Hour), Done: func([]byte, error) {}})
 		}
-		mustPost(t, o, remote.Post{})
+		mustPost(t, o, Post{})
 		second()
 		want(0) // a tell gets no reply
 		first, other := ask(), ask()
 		second()
 		want(time.Second)
 		o.Take(nil, 1<<20, time.Now())
-		o.Complete([]remote.AskReply{{Ask: first}})
+		o.Complete([]askReply{{Ask: first}})
 		second()
 		want(time.Second) // the other ask is still waiting
 		o.Cancel(other, context.Canceled)
@@ -341,7 +339,7 @@ func TestUnansweredCountsSinceLastReply(t *testing.T) {
 		second()
 		want(2 * time.Second)
 		o.Take(nil, 1<<20, time.Now())
-		o.Complete([]remote.AskReply{{Ask: third}})
+		o.Complete([]askReply{{Ask: third}})
 		second()
 		want(0)
 	})

@@ -12,7 +12,6 @@ import (
 	"github.com/holdfast-go/holdfast/internal/dev/testutil/certtest"
 	"github.com/holdfast-go/holdfast/internal/dev/testutil/slowtest"
 	"github.com/holdfast-go/holdfast/internal/remote"
-	"github.com/holdfast-go/holdfast/internal/testkit/remotetest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 )
 
@@ -43,7 +42,7 @@ func (a *authority) issue(t *testing.T, dir string, hosts ...string) remote.TLS 
 func TestTransportSuiteWithMutualTLS(t *testing.T) {
 	slowtest.Skip(t)
 	files := newAuthority(t).issue(t, t.TempDir(), "localhost", "127.0.0.1")
-	remotetest.Run(t, func(*testing.T) remotetest.Factory { return overTCP{tls: files} })
+	runSuite(t, func() network { return overTCP{tls: files} })
 }
 
 func TestClientWithoutValidCertificateIsRefused(t *testing.T) {

@@ -88,7 +88,13 @@ var mutations = []mutation{
 	{name: "no target incarnation on the wire", patches: []mutant.Patch{
 		{"internal/remote/handshake.go", "case h.GetToId() != string(e.self.ID):", "case false:"},
 		{"internal/remote/handshake.go", `case want != "" && w.GetId() != string(want):`, "case false:"},
-	}, pkg: "./internal/testkit/remotetest", test: "TestInMemoryTransportSuite"},
+	}, pkg: "./internal/remote", test: "TestTransportSuiteInMemory"},
+	{name: "framing: payloads share the read buffer", patches: []mutant.Patch{
+		{"internal/remote/packets.go", "b := make([]byte, size)", "b, _ := p.in.Peek(int(size))"},
+	}},
+	{name: "handshake: the reply to a probe has the ID of the caller", patches: []mutant.Patch{
+		{"internal/remote/handshake.go", "== purposeProbe:\n", "== purposeProbe:\nw.Id = h.GetFromId()\n"},
+	}},
 	{name: "calls of any epoch are taken", patches: []mutant.Patch{
 		{"sharding/inbound.go", "h.epoch == q.Epoch && h.generation == q.Generation && !h.returnQueued.Load()", "!h.returnQueued.Load()"},
 	}, pkg: "./sharding", test: "TestCallForEarlierEpochIsRefused"},

@@ -1,4 +1,4 @@
-package remotetest
+package remote_test
 
 import (
 	"bytes"
@@ -16,12 +16,12 @@ import (
 
 func testAsk(t *testing.T, r *rig) {
 	a := r.start("a", "", remote.Bounds{}, nil)
-	b := r.start("b", "", remote.Bounds{}, func(s Subject) {
+	b := r.start("b", "", remote.Bounds{}, func(s *remote.Endpoint) {
 		s.Handle("who", func(m remote.Message) {
 			m.Reply([]byte(m.From.String()+" "+string(m.Payload)), nil)
 		})
 	})
-	got, err := a.Ask(r.context(), b.Self(), "who", []byte("calls"))
+	got, err := a.Ask(within(t), b.Self(), "who", []byte("calls"))
 	if want := a.Self().String() + " calls"; err != nil || string(got) != want {
 		t.Fatalf("got %q, %v, want %q", got, err, want)
 	}
@@ -37,10 +37,10 @@ func testOrder(t *testing.T, r *rig) {
 	const count = 5000
 	got := make(chan uint64, count)
 	a := r.start("a", "", remote.Bounds{}, nil)
-	b := r.start("b", "", remote.Bounds{}, func(s Subject) {
+	b := r.start("b", "", remote.Bounds{}, func(s *remote.Endpoint) {
 		s.Handle("n", func(m remote.Message) { got <- binary.BigEndian.Uint64(m.Payload) })
 	})
-	err := postAll(r.context(), a.Lane(b.Self(), remote.Data), count, func(i int) remote.Post {
+	err := postAll(within(t), a.Lane(b.Self(), remote.Data), count, func(i int) remote.Post {
 		return remote.Post{Service: "n", Payload: binary.BigEndian.AppendUint64(nil, uint64(i))}
 	})
 	if err != nil {
@@ -59,7 +59,7 @@ func testFlush(t *testing.T, r *rig) {
 	entered, release := make(chan struct{}), make(chan struct{})
 	got := make(chan int, 200)
 	a := r.start("a", "", remote.Bounds{}, nil)
-	b := r.start("b", "", remote.Bounds{}, func(s Subject) {
+	b := r.start("b", "", remote.Bounds{}, func(s *remote.Endpoint) {
 		s.Handle("stuck", func(remote.Message) { close(entered); <-release })
 		s.Handle("n", func(m remote.Message) {
 			got <- len(m.Payload)
@@ -122,7 +122,7 @@ func testPassing(t *testing.T, r *rig) {
 	release := make(chan struct{})
 	got := make(chan string, documents+4)
 	a := r.start("a", "", remote.Bounds{}, nil)
-	b := r.start("b", "", remote.Bounds{}, func(s Subject) {
+	b := r.start("b", "", remote.Bounds{}, func(s *remote.Endpoint) {
 		s.Handle("stuck", func(remote.Message) { <-release })
 		s.Handle("n", func(m remote.Message) { got <- strings.TrimRight(string(m.Payload), " ") })
 	})
@@ -167,7 +167,7 @@ func testPassing(t *testing.T, r *rig) {
 func testNoService(t *testing.T, r *rig) {
 	a := r.start("a", "", remote.Bounds{}, nil)
 	b := r.start("b", "", remote.Bounds{}, nil)
-	_, err := a.Ask(r.context(), b.Self(), "nowhere", nil)
+	_, err := a.Ask(within(t), b.Self(), "nowhere", nil)
 	wantCode(t, err, remote.CodeNoService)
 	if !strings.Contains(err.Error(), "nowhere") {
 		t.Errorf("got %q, want it to name the service", err)
@@ -176,42 +176,42 @@ func testNoService(t *testing.T, r *rig) {
 
 func testHandlerError(t *testing.T, r *rig) {
 	a := r.start("a", "", remote.Bounds{}, nil)
-	b := r.start("b", "", remote.Bounds{}, func(s Subject) {
+	b := r.start("b", "", remote.Bounds{}, func(s *remote.Endpoint) {
 		s.Handle("plain", func(m remote.Message) { m.Reply(nil, errors.New("out of stock")) })
 		s.Handle("coded", func(m remote.Message) { m.Reply(nil, &remote.Error{Code: "moved", Text: "to c"}) })
 	})
-	_, err := a.Ask(r.context(), b.Self(), "plain", nil)
+	_, err := a.Ask(within(t), b.Self(), "plain", nil)
 	wantCode(t, err, remote.CodeHandler)
 	if !strings.Contains(err.Error(), "out of stock") {
 		t.Errorf("got %q, want the handler's text in it", err)
 	}
-	_, err = a.Ask(r.context(), b.Self(), "coded", nil)
+	_, err = a.Ask(within(t), b.Self(), "coded", nil)
 	wantCode(t, err, "moved")
 }
 
 func testPanic(t *testing.T, r *rig) {
 	a := r.start("a", "", remote.Bounds{}, nil)
-	b := r.start("b", "", remote.Bounds{}, func(s Subject) {
+	b := r.start("b", "", remote.Bounds{}, func(s *remote.Endpoint) {
 		echo(s)
 		s.Handle("bad", func(remote.Message) { panic("a bug") })
 	})
-	_, err := a.Ask(r.context(), b.Self(), "bad", nil)
+	_, err := a.Ask(within(t), b.Self(), "bad", nil)
 	wantCode(t, err, remote.CodeHandler)
-	if got, err := a.Ask(r.context(), b.Self(), "echo", []byte("x")); err != nil || string(got) != "x" {
+	if got, err := a.Ask(within(t), b.Self(), "echo", []byte("x")); err != nil || string(got) != "x" {
 		t.Fatalf("after the panic: got %q, %v, want an echo", got, err)
 	}
 }
 
 func testReplyOnce(t *testing.T, r *rig) {
 	a := r.start("a", "", remote.Bounds{}, nil)
-	b := r.start("b", "", remote.Bounds{}, func(s Subject) {
+	b := r.start("b", "", remote.Bounds{}, func(s *remote.Endpoint) {
 		s.Handle("twice", func(m remote.Message) {
 			m.Reply([]byte("first"), nil)
 			m.Reply([]byte("second"), nil)
 		})
 	})
 	for range 10 {
-		if got, err := a.Ask(r.context(), b.Self(), "twice", nil); err != nil || string(got) != "first" {
+		if got, err := a.Ask(within(t), b.Self(), "twice", nil); err != nil || string(got) != "first" {
 			t.Fatalf("got %q, %v, want the first reply", got, err)
 		}
 	}
@@ -222,7 +222,7 @@ func testDeadline(t *testing.T, r *rig) {
 	left := make(chan time.Duration, 1)
 	late := make(chan func([]byte, error), 1)
 	a := r.start("a", "", remote.Bounds{}, nil)
-	b := r.start("b", "", remote.Bounds{}, func(s Subject) {
+	b := r.start("b", "", remote.Bounds{}, func(s *remote.Endpoint) {
 		echo(s)
 		s.Handle("silent", func(m remote.Message) {
 			left <- time.Until(m.Deadline)
@@ -252,7 +252,7 @@ func testDeadline(t *testing.T, r *rig) {
 	}
 
 	receive(t, late, "the reply function")([]byte("too late"), nil)
-	if got, err := a.Ask(r.context(), b.Self(), "echo", []byte("x")); err != nil || string(got) != "x" {
+	if got, err := a.Ask(within(t), b.Self(), "echo", []byte("x")); err != nil || string(got) != "x" {
 		t.Fatalf("after a late reply: got %q, %v, want an echo", got, err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
@@ -273,19 +273,19 @@ func testNoDeadline(t *testing.T, r *rig) {
 func testTooLarge(t *testing.T, r *rig) {
 	a := r.start("a", "", remote.Bounds{MaxMessage: 1000}, nil)
 	b := r.start("b", "", remote.Bounds{MaxMessage: 1000}, echo)
-	_, err := a.Ask(r.context(), b.Self(), "echo", make([]byte, 1001))
+	_, err := a.Ask(within(t), b.Self(), "echo", make([]byte, 1001))
 	wantCode(t, err, remote.CodeTooLarge)
-	if got, err := a.Ask(r.context(), b.Self(), "echo", make([]byte, 1000)); err != nil || len(got) != 1000 {
+	if got, err := a.Ask(within(t), b.Self(), "echo", make([]byte, 1000)); err != nil || len(got) != 1000 {
 		t.Fatalf("at the bound: got %d bytes, %v, want 1000", len(got), err)
 	}
 }
 
 func testReplyTooLarge(t *testing.T, r *rig) {
 	a := r.start("a", "", remote.Bounds{MaxMessage: 1000}, nil)
-	b := r.start("b", "", remote.Bounds{MaxMessage: 1000}, func(s Subject) {
+	b := r.start("b", "", remote.Bounds{MaxMessage: 1000}, func(s *remote.Endpoint) {
 		s.Handle("much", func(m remote.Message) { m.Reply(make([]byte, 1001), nil) })
 	})
-	_, err := a.Ask(r.context(), b.Self(), "much", nil)
+	_, err := a.Ask(within(t), b.Self(), "much", nil)
 	wantCode(t, err, remote.CodeHandler)
 }
 
@@ -293,7 +293,7 @@ func testMegabyte(t *testing.T, r *rig) {
 	a := r.start("a", "", remote.Bounds{}, nil)
 	b := r.start("b", "", remote.Bounds{}, echo)
 	want := bytes.Repeat([]byte("0123456789abcdef"), 1<<16)
-	got, err := a.Ask(r.context(), b.Self(), "echo", want)
+	got, err := a.Ask(within(t), b.Self(), "echo", want)
 	if err != nil || !bytes.Equal(got, want) {
 		t.Fatalf("got %d bytes, %v, want the %d bytes that were sent", len(got), err, len(want))
 	}
@@ -303,7 +303,7 @@ func testBulk(t *testing.T, r *rig) {
 	const count, size = 20000, 8 << 10
 	got := make(chan []byte, count)
 	a := r.start("a", "", remote.Bounds{}, nil)
-	b := r.start("b", "", remote.Bounds{}, func(s Subject) {
+	b := r.start("b", "", remote.Bounds{}, func(s *remote.Endpoint) {
 		s.Handle("bulk", func(m remote.Message) { got <- m.Payload })
 	})
 	payload := func(i int) []byte {
@@ -338,7 +338,7 @@ func testQueueFull(t *testing.T, r *rig) {
 	release := make(chan struct{})
 	handled := make(chan struct{}, 1<<16)
 	a := r.start("a", "", bounds, nil)
-	b := r.start("b", "", bounds, func(s Subject) {
+	b := r.start("b", "", bounds, func(s *remote.Endpoint) {
 		s.Handle("slow", func(remote.Message) {
 			<-release
 			handled <- struct{}{}
@@ -397,7 +397,7 @@ func testQueueFull(t *testing.T, r *rig) {
 func testClasses(t *testing.T, r *rig) {
 	release := make(chan struct{})
 	a := r.start("a", "", remote.Bounds{}, nil)
-	b := r.start("b", "", remote.Bounds{}, func(s Subject) {
+	b := r.start("b", "", remote.Bounds{}, func(s *remote.Endpoint) {
 		echo(s)
 		s.Handle("stuck", func(remote.Message) { <-release })
 	})
@@ -405,7 +405,7 @@ func testClasses(t *testing.T, r *rig) {
 	if err := a.Lane(b.Self(), remote.Data).Post(remote.Post{Service: "stuck"}); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := a.Ask(r.context(), b.Self(), "echo", []byte("x")); err != nil || string(got) != "x" {
+	if got, err := a.Ask(within(t), b.Self(), "echo", []byte("x")); err != nil || string(got) != "x" {
 		t.Fatalf("on the control lane: got %q, %v, want an echo", got, err)
 	}
 }

@@ -1,4 +1,4 @@
-package remotetest
+package remote_test
 
 import (
 	"context"
@@ -27,7 +27,7 @@ func testWrongIncarnation(t *testing.T, r *rig) {
 	if err := l.Post(remote.Post{Service: "echo"}); !errors.Is(err, remote.ErrClosed) {
 		t.Errorf("Post later: got %v, want ErrClosed", err)
 	}
-	if err := l.WaitRoom(r.context()); !errors.Is(err, remote.ErrClosed) {
+	if err := l.WaitRoom(within(t)); !errors.Is(err, remote.ErrClosed) {
 		t.Errorf("WaitRoom later: got %v, want ErrClosed", err)
 	}
 }
@@ -55,17 +55,17 @@ func wantLost(t *testing.T, n *node, lost member.Node) {
 func testKill(t *testing.T, r *rig) {
 	arrived := make(chan struct{}, 8)
 	a := r.start("a", "", remote.Bounds{}, nil)
-	b := r.start("b", "", remote.Bounds{}, func(s Subject) {
+	b := r.start("b", "", remote.Bounds{}, func(s *remote.Endpoint) {
 		s.Handle("silent", func(remote.Message) { arrived <- struct{}{} })
 	})
 	l := a.Lane(b.Self(), remote.Data)
 	answers := r.post(l, "silent", patience)
 	receive(t, arrived, "the message")
-	r.f.Kill(b.Subject)
+	r.net.kill(b.Endpoint)
 	wantLost(t, a, b.Self())
 	wantCode(t, receive(t, answers, "the failure").err, remote.CodeLaneLost)
 	// The lane detects that the node is dead.
-	if got := a.Probe(r.context(), b.Self()); got != remote.Refused {
+	if got := a.Probe(within(t), b.Self()); got != remote.Refused {
 		t.Errorf("probe: got %s, want refused", got)
 	}
 
@@ -81,20 +81,20 @@ func testKill(t *testing.T, r *rig) {
 func testKillDialer(t *testing.T, r *rig) {
 	a := r.start("a", "", remote.Bounds{}, nil)
 	b := r.start("b", "", remote.Bounds{}, echo)
-	if _, err := a.Ask(r.context(), b.Self(), "echo", nil); err != nil {
+	if _, err := a.Ask(within(t), b.Self(), "echo", nil); err != nil {
 		t.Fatal(err)
 	}
-	r.f.Kill(a.Subject)
+	r.net.kill(a.Endpoint)
 	wantLost(t, b, a.Self())
 }
 
 func testForget(t *testing.T, r *rig) {
 	a := r.start("a", "", remote.Bounds{}, nil)
-	b := r.start("b", "", remote.Bounds{}, func(s Subject) {
+	b := r.start("b", "", remote.Bounds{}, func(s *remote.Endpoint) {
 		s.Handle("silent", func(remote.Message) {})
 		echo(s)
 	})
-	if _, err := a.Ask(r.context(), b.Self(), "echo", nil); err != nil {
+	if _, err := a.Ask(within(t), b.Self(), "echo", nil); err != nil {
 		t.Fatal(err)
 	}
 
@@ -115,29 +115,29 @@ func testForget(t *testing.T, r *rig) {
 func testProbe(t *testing.T, r *rig) {
 	a := r.start("a", "", remote.Bounds{}, nil)
 	b := r.start("b", "", remote.Bounds{}, nil)
-	if got := a.Probe(r.context(), b.Self()); got != remote.Alive {
+	if got := a.Probe(within(t), b.Self()); got != remote.Alive {
 		t.Errorf("a node that runs: got %s, want alive", got)
 	}
-	if got := a.Probe(r.context(), member.Node{ID: "earlier", Addr: b.Self().Addr}); got != remote.Replaced {
+	if got := a.Probe(within(t), member.Node{ID: "earlier", Addr: b.Self().Addr}); got != remote.Replaced {
 		t.Errorf("an earlier incarnation: got %s, want replaced", got)
 	}
 
-	mute := r.f.New(t, "mute", "", remote.Bounds{}) // listens and never runs
-	ctx, cancel := context.WithTimeout(r.context(), 200*time.Millisecond)
+	mute := r.net.open(t, "mute", "", remote.Bounds{}) // listens and never runs
+	ctx, cancel := context.WithTimeout(within(t), 200*time.Millisecond)
 	defer cancel()
 	if got := a.Probe(ctx, mute.Self()); got != remote.Unknown {
 		t.Errorf("a node that does not answer: got %s, want unknown", got)
 	}
 
 	b.stop()
-	if got := a.Probe(r.context(), b.Self()); got != remote.Refused {
+	if got := a.Probe(within(t), b.Self()); got != remote.Refused {
 		t.Errorf("a node that stopped: got %s, want refused", got)
 	}
 	again := r.start("b2", b.Self().Addr, remote.Bounds{}, nil)
-	if got := a.Probe(r.context(), b.Self()); got != remote.Replaced {
+	if got := a.Probe(within(t), b.Self()); got != remote.Replaced {
 		t.Errorf("a node that was replaced: got %s, want replaced", got)
 	}
-	if got := a.Probe(r.context(), again.Self()); got != remote.Alive {
+	if got := a.Probe(within(t), again.Self()); got != remote.Alive {
 		t.Errorf("the node that replaced it: got %s, want alive", got)
 	}
 }
@@ -146,51 +146,51 @@ func testAddr(t *testing.T, r *rig) {
 	a := r.start("a", "", remote.Bounds{}, nil)
 	b := r.start("b", "", remote.Bounds{}, echo)
 	b.SetGeneration(7)
-	got, err := a.ProbeAddr(r.context(), b.Self().Addr)
+	got, err := a.ProbeAddr(within(t), b.Self().Addr)
 	if err != nil || got != b.Self() {
 		t.Fatalf("ProbeAddr: got %v, %v, want %v", got, err, b.Self())
 	}
 
-	id, err := a.Identify(r.context(), b.Self().Addr)
+	id, err := a.Identify(within(t), b.Self().Addr)
 	if err != nil || id.Node != b.Self() || id.Generation != 7 {
 		t.Fatalf("Identify: got %+v, %v, want %v of generation 7", id, err, b.Self())
 	}
 	a.SetGeneration(6) // nodes of different generations find each other by AskAddr
-	reply, err := a.AskAddr(r.context(), b.Self().Addr, "echo", []byte("x"))
+	reply, err := a.AskAddr(within(t), b.Self().Addr, "echo", []byte("x"))
 	if err != nil || string(reply) != "x" {
 		t.Fatalf("AskAddr: got %q, %v, want an echo", reply, err)
 	}
 
 	b.stop()
-	if _, err := a.ProbeAddr(r.context(), b.Self().Addr); err == nil {
+	if _, err := a.ProbeAddr(within(t), b.Self().Addr); err == nil {
 		t.Error("ProbeAddr where nothing listens: got nil, want an error")
 	}
 	// The first ask may still have used the previous connection.
-	_, err = a.AskAddr(r.context(), b.Self().Addr, "echo", nil)
+	_, err = a.AskAddr(within(t), b.Self().Addr, "echo", nil)
 	if lost, ok := errors.AsType[*remote.Error](err); ok && lost.Code == remote.CodeLaneLost {
-		_, err = a.AskAddr(r.context(), b.Self().Addr, "echo", nil)
+		_, err = a.AskAddr(within(t), b.Self().Addr, "echo", nil)
 	}
 	wantCode(t, err, remote.CodeNotSent)
 }
 
 func testClusterIDs(t *testing.T, r *rig) {
-	a := r.start("a", "", remote.Bounds{}, func(s Subject) { s.SetClusterID("blue") })
-	b := r.start("b", "", remote.Bounds{}, func(s Subject) {
+	a := r.start("a", "", remote.Bounds{}, func(s *remote.Endpoint) { s.SetClusterID("blue") })
+	b := r.start("b", "", remote.Bounds{}, func(s *remote.Endpoint) {
 		s.SetClusterID("green")
 		s.AcceptStreams("x")
 		echo(s)
 	})
-	ctx, cancel := context.WithTimeout(r.context(), 200*time.Millisecond)
+	ctx, cancel := context.WithTimeout(within(t), 200*time.Millisecond)
 	defer cancel()
 
 	_, err := a.Ask(ctx, b.Self(), "echo", nil)
 	wantCode(t, err, remote.CodeNotSent)
-	_, err = a.AskAddr(r.context(), b.Self().Addr, "echo", nil)
+	_, err = a.AskAddr(within(t), b.Self().Addr, "echo", nil)
 	wantCode(t, err, remote.CodeNotSent)
 	var refused *remote.RefusedError
 	for what, try := range map[string]func() error{
-		"DialStream": func() error { _, err := a.DialStream(r.context(), b.Self(), "x"); return err },
-		"ProbeAddr":  func() error { _, err := a.ProbeAddr(r.context(), b.Self().Addr); return err },
+		"DialStream": func() error { _, err := a.DialStream(within(t), b.Self(), "x"); return err },
+		"ProbeAddr":  func() error { _, err := a.ProbeAddr(within(t), b.Self().Addr); return err },
 	} {
 		err := try()
 		if !errors.As(err, &refused) || refused.Refusal != remote.RefusedClusterID || !strings.Contains(refused.Text, "blue") || !strings.Contains(refused.Text, "green") {
@@ -199,53 +199,53 @@ func testClusterIDs(t *testing.T, r *rig) {
 	}
 
 	// Another node answers, so the one that is probed does not run there.
-	if got := a.Probe(r.context(), member.Node{ID: "blue-before", Addr: b.Self().Addr}); got != remote.Replaced {
+	if got := a.Probe(within(t), member.Node{ID: "blue-before", Addr: b.Self().Addr}); got != remote.Replaced {
 		t.Errorf("probe: got %s, want replaced", got)
 	}
 	newcomer := r.start("c", "", remote.Bounds{}, nil)
-	if got, err := newcomer.Ask(r.context(), b.Self(), "echo", []byte("x")); err != nil || string(got) != "x" {
+	if got, err := newcomer.Ask(within(t), b.Self(), "echo", []byte("x")); err != nil || string(got) != "x" {
 		t.Errorf("of no cluster yet: got %q, %v, want an echo", got, err)
 	}
-	if id, err := newcomer.Identify(r.context(), b.Self().Addr); err != nil || id.ClusterID != "green" {
+	if id, err := newcomer.Identify(within(t), b.Self().Addr); err != nil || id.ClusterID != "green" {
 		t.Errorf("Identify: got %+v, %v, want the id", id, err)
 	}
 }
 
 func testGenerations(t *testing.T, r *rig) {
-	a := r.start("a", "", remote.Bounds{}, func(s Subject) { s.SetGeneration(1) })
-	b := r.start("b", "", remote.Bounds{}, func(s Subject) {
+	a := r.start("a", "", remote.Bounds{}, func(s *remote.Endpoint) { s.SetGeneration(1) })
+	b := r.start("b", "", remote.Bounds{}, func(s *remote.Endpoint) {
 		s.SetGeneration(2)
 		s.AcceptStreams("x")
 		echo(s)
 	})
-	ctx, cancel := context.WithTimeout(r.context(), 200*time.Millisecond)
+	ctx, cancel := context.WithTimeout(within(t), 200*time.Millisecond)
 	defer cancel()
 
 	_, err := a.Ask(ctx, b.Self(), "echo", nil)
 	wantCode(t, err, remote.CodeNotSent)
-	_, err = a.DialStream(r.context(), b.Self(), "x")
+	_, err = a.DialStream(within(t), b.Self(), "x")
 	var refused *remote.RefusedError
 	if !errors.As(err, &refused) || refused.Refusal != remote.RefusedGeneration {
 		t.Errorf("DialStream: got %v, want a refusal because of the generation", err)
 	}
-	if got := a.Probe(r.context(), b.Self()); got != remote.Alive {
+	if got := a.Probe(within(t), b.Self()); got != remote.Alive {
 		t.Errorf("probe: got %s, want alive", got)
 	}
 
 	a.SetGeneration(2) // the lane keeps retrying
-	if got, err := a.Ask(r.context(), b.Self(), "echo", []byte("x")); err != nil || string(got) != "x" {
+	if got, err := a.Ask(within(t), b.Self(), "echo", []byte("x")); err != nil || string(got) != "x" {
 		t.Fatalf("in one generation: got %q, %v, want an echo", got, err)
 	}
 	b.SetGeneration(3) // existing connections break
 	wantLost(t, b, a.Self())
-	ctx, cancel = context.WithTimeout(r.context(), 200*time.Millisecond)
+	ctx, cancel = context.WithTimeout(within(t), 200*time.Millisecond)
 	defer cancel()
 	if _, err = a.Ask(ctx, b.Self(), "echo", nil); err == nil {
 		t.Error("after one node went on to the next generation: got a reply, want an error")
 	}
 
 	a.SetGeneration(0)
-	if got, err := a.Ask(r.context(), b.Self(), "echo", []byte("x")); err != nil || string(got) != "x" {
+	if got, err := a.Ask(within(t), b.Self(), "echo", []byte("x")); err != nil || string(got) != "x" {
 		t.Fatalf("without a generation: got %q, %v, want an echo", got, err)
 	}
 }
@@ -259,7 +259,7 @@ func openStream(t *testing.T, r *rig, from, to *node, accepting net.Listener) (d
 			conns <- c
 		}
 	}()
-	dialed, err := from.DialStream(r.context(), to.Self(), "x")
+	dialed, err := from.DialStream(within(t), to.Self(), "x")
 	if err != nil {
 		t.Fatalf("DialStream: got %v, want nil", err)
 	}
@@ -272,7 +272,7 @@ func openStream(t *testing.T, r *rig, from, to *node, accepting net.Listener) (d
 func testStream(t *testing.T, r *rig) {
 	var l net.Listener
 	a := r.start("a", "", remote.Bounds{}, nil)
-	b := r.start("b", "", remote.Bounds{}, func(s Subject) { l = s.AcceptStreams("x") })
+	b := r.start("b", "", remote.Bounds{}, func(s *remote.Endpoint) { l = s.AcceptStreams("x") })
 	one, two := openStream(t, r, a, b, l)
 
 	const size = 3 << 20
@@ -321,7 +321,7 @@ func testStream(t *testing.T, r *rig) {
 func testStreamKill(t *testing.T, r *rig) {
 	var l net.Listener
 	a := r.start("a", "", remote.Bounds{}, nil)
-	b := r.start("b", "", remote.Bounds{}, func(s Subject) { l = s.AcceptStreams("x") })
+	b := r.start("b", "", remote.Bounds{}, func(s *remote.Endpoint) { l = s.AcceptStreams("x") })
 
 	// A stream can be opened before Run has started, but its loss is not reported until then. An ask waits for Run. It
 	// goes to a third node, so that the stream remains the only connection to b.
@@ -336,7 +336,7 @@ func testStreamKill(t *testing.T, r *rig) {
 		_, err := one.Read(make([]byte, 1))
 		ended <- err
 	}()
-	r.f.Kill(b.Subject)
+	r.net.kill(b.Endpoint)
 	if err := receive(t, ended, "the end of Read"); err == nil {
 		t.Error("Read: got nil, want an error")
 	}
@@ -345,18 +345,18 @@ func testStreamKill(t *testing.T, r *rig) {
 
 func testStreamRefused(t *testing.T, r *rig) {
 	a := r.start("a", "", remote.Bounds{}, nil)
-	b := r.start("b", "", remote.Bounds{}, func(s Subject) { s.AcceptStreams("x") })
+	b := r.start("b", "", remote.Bounds{}, func(s *remote.Endpoint) { s.AcceptStreams("x") })
 	var refused *remote.RefusedError
-	_, err := a.DialStream(r.context(), b.Self(), "y")
+	_, err := a.DialStream(within(t), b.Self(), "y")
 	if !errors.As(err, &refused) || refused.Refusal != remote.RefusedPurpose {
 		t.Errorf("another purpose: got %v, want a refusal because of the purpose", err)
 	}
-	_, err = a.DialStream(r.context(), member.Node{ID: "earlier", Addr: b.Self().Addr}, "x")
+	_, err = a.DialStream(within(t), member.Node{ID: "earlier", Addr: b.Self().Addr}, "x")
 	if !errors.As(err, &refused) || refused.Refusal != remote.RefusedNode {
 		t.Errorf("another incarnation: got %v, want a refusal because of the node", err)
 	}
 	b.stop()
-	if _, err = a.DialStream(r.context(), b.Self(), "x"); err == nil {
+	if _, err = a.DialStream(within(t), b.Self(), "x"); err == nil {
 		t.Error("a node that stopped: got nil, want an error")
 	}
 }
@@ -365,7 +365,7 @@ func testStop(t *testing.T, r *rig) {
 	arrived := make(chan struct{}, 1)
 	a := r.start("a", "", remote.Bounds{}, nil)
 	var l net.Listener
-	b := r.start("b", "", remote.Bounds{}, func(s Subject) {
+	b := r.start("b", "", remote.Bounds{}, func(s *remote.Endpoint) {
 		s.Handle("silent", func(remote.Message) { arrived <- struct{}{} })
 		l = s.AcceptStreams("x")
 	})
@@ -388,7 +388,7 @@ func testStop(t *testing.T, r *rig) {
 	if err := a.Lane(b.Self(), remote.Control).Post(remote.Post{Service: "silent"}); !errors.Is(err, remote.ErrClosed) {
 		t.Errorf("Post after stop: got %v, want ErrClosed", err)
 	}
-	if _, err := a.Ask(r.context(), b.Self(), "silent", nil); !errors.Is(err, remote.ErrClosed) {
+	if _, err := a.Ask(within(t), b.Self(), "silent", nil); !errors.Is(err, remote.ErrClosed) {
 		t.Errorf("Ask after stop: got %v, want ErrClosed", err)
 	}
 }

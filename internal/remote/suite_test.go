@@ -1,4 +1,4 @@
-package remotetest
+package remote_test
 
 import (
 	"context"
@@ -12,30 +12,16 @@ import (
 	"github.com/holdfast-go/holdfast/internal/remote"
 )
 
-// Subject is the transport under test.
-type Subject interface {
-	remote.Transport
-	SetGeneration(g uint64)
-	SetClusterID(id string)
-	Identify(ctx context.Context, addr string) (remote.Identity, error)
-	ProbeAddr(ctx context.Context, addr string) (member.Node, error)
-	AskAddr(ctx context.Context, addr string, s remote.Service, payload []byte) ([]byte, error)
+// A network creates the endpoints of one test.
+type network interface {
+	// open returns an endpoint that is not running yet. An empty addr selects a free address.
+	open(t *testing.T, id member.NodeID, addr string, b remote.Bounds) *remote.Endpoint
+	// kill stops an endpoint as if its process was killed.
+	kill(e *remote.Endpoint)
 }
 
-// Factory makes the transports of one test.
-type Factory interface {
-	// New returns a transport that is not running yet. An empty addr selects a free
-	// address.
-	New(t *testing.T, id member.NodeID, addr string, b remote.Bounds) Subject
-	// Kill ends a transport as if its process was killed.
-	Kill(s Subject)
-}
-
-// patience limits every wait of the suite.
-const patience = 9 * time.Minute
-
-// Run runs the suite that every transport must pass. It calls open once for each test.
-func Run(t *testing.T, open func(t *testing.T) Factory) {
+// runSuite runs the tests that the transport must pass on every network. It calls newNetwork once for each test.
+func runSuite(t *testing.T, newNetwork func() network) {
 	t.Helper()
 	for name, test := range map[string]func(*testing.T, *rig){
 		"an ask gets its reply":                                       testAsk,
@@ -68,29 +54,30 @@ func Run(t *testing.T, open func(t *testing.T) Factory) {
 		"stopping fails what is open and closes the lanes":            testStop,
 		"two lanes between the same nodes do not block each other":    testClasses,
 	} {
-		t.Run(name, func(t *testing.T) { test(t, &rig{t: t, f: open(t)}) })
+		t.Run(name, func(t *testing.T) { test(t, &rig{t: t, net: newNetwork()}) })
 	}
 }
 
 // rig starts and stops the nodes of one test.
 type rig struct {
-	t *testing.T
-	f Factory
+	t   *testing.T
+	net network
 }
 
 type node struct {
-	Subject
+	*remote.Endpoint
+
 	stop func()
 	lost chan member.Node
 }
 
 // start creates a node, calls prepare to set it up, and runs it until the test ends.
-func (r *rig) start(id member.NodeID, addr string, b remote.Bounds, prepare func(Subject)) *node {
+func (r *rig) start(id member.NodeID, addr string, b remote.Bounds, prepare func(*remote.Endpoint)) *node {
 	r.t.Helper()
-	n := &node{Subject: r.f.New(r.t, id, addr, b), lost: make(chan member.Node, 1024)}
+	n := &node{Endpoint: r.net.open(r.t, id, addr, b), lost: make(chan member.Node, 1024)}
 	n.OnLost(func(m member.Node) { n.lost <- m })
 	if prepare != nil {
-		prepare(n.Subject)
+		prepare(n.Endpoint)
 	}
 
 	ctx, cancel := context.WithCancel(context.Background())
@@ -109,21 +96,6 @@ func (r *rig) start(id member.NodeID, addr string, b remote.Bounds, prepare func
 	})
 	r.t.Cleanup(n.stop)
 	return n
-}
-
-func (r *rig) context() context.Context {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
-	r.t.Cleanup(cancel)
-	return ctx
-}
-
-// echo answers asks with their payload.
-func echo(s Subject) {
-	s.Handle("echo", func(m remote.Message) {
-		if m.Reply != nil {
-			m.Reply(m.Payload, nil)
-		}
-	})
 }
 
 // answer is the result of an ask.
@@ -148,18 +120,6 @@ func (r *rig) post(l remote.Lane, s remote.Service, wait time.Duration) <-chan a
 		r.t.Fatalf("Post to %s: got %v, want nil", l.To(), err)
 	}
 	return answers
-}
-
-// receive returns one value from c, or fails the test after the suite's patience.
-func receive[T any](t *testing.T, c <-chan T, what string) T {
-	t.Helper()
-	select {
-	case v := <-c:
-		return v
-	case <-time.After(patience):
-		t.Fatalf("%s did not come within %s", what, patience)
-	}
-	panic("unreachable")
 }
 
 // wantCode fails the test unless err is a remote error with the code.
@@ -194,7 +154,7 @@ func postAll(ctx context.Context, l remote.Lane, count int, post func(i int) rem
 // trip, which sets the pace.
 func (r *rig) eventually(what string, check func(ctx context.Context) bool) {
 	r.t.Helper()
-	ctx := r.context()
+	ctx := within(r.t)
 	for !check(ctx) {
 		if ctx.Err() != nil {
 			r.t.Fatalf("%s: not within %s", what, patience)

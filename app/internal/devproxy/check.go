@@ -14,30 +14,33 @@ import (
 // maxReason limits how many bytes of a response are kept as the reason.
 const maxReason = 256
 
+// unhealthyAfter is the number of consecutive failed checks after which a target is unready.
+const unhealthyAfter = 2
+
 // watchTarget checks one target until ctx is done.
 func (d *Door) watchTarget(ctx context.Context, t *target) {
-	good, bad := 0, 0
+	bad := 0
 	for {
 		reason := d.checkTarget(ctx, t)
 		if ctx.Err() != nil {
 			return
 		}
 		if reason == "" {
-			good, bad = good+1, 0
+			bad = 0
 		} else {
-			good, bad = 0, bad+1
+			bad++
 			t.reason.Store(&reason)
 		}
 
 		ready := t.ready.Load()
 		switch {
-		case !ready && good >= d.cfg.HealthyAfter:
+		case !ready && bad == 0:
 			d.setReadiness(ctx, t, true, "")
-		case ready && bad >= d.cfg.UnhealthyAfter:
+		case ready && bad >= unhealthyAfter:
 			d.setReadiness(ctx, t, false, reason)
 		}
 
-		if !wait.Sleep(ctx, d.cfg.Interval) {
+		if !wait.Sleep(ctx, d.limits.interval) {
 			return
 		}
 	}
@@ -45,6 +48,9 @@ func (d *Door) watchTarget(ctx context.Context, t *target) {
 
 // checkTarget returns the reason why the target is not ready, or "" if it is.
 func (d *Door) checkTarget(ctx context.Context, t *target) string {
+	ctx, cancel := context.WithTimeout(ctx, d.limits.timeout)
+	defer cancel()
+
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, t.ReadyURL, nil)
 	if err != nil {
 		return err.Error()

@@ -31,22 +31,6 @@ type Config struct {
 	Listener net.Listener
 	// Targets receive the connections. At least one is required.
 	Targets []Target
-	// Interval between two checks of a target. Defaults to 200 ms.
-	Interval time.Duration
-	// CheckTimeout limits one check. Defaults to 1 s.
-	CheckTimeout time.Duration
-	// HealthyAfter is the number of successful checks in a row after which a
-	// target is ready. Defaults to 1.
-	HealthyAfter int
-	// UnhealthyAfter is the number of consecutive failed checks after which a target is unready.
-	// Defaults to 2.
-	UnhealthyAfter int
-	// DialTimeout limits one dial of a target. Defaults to 1 s.
-	DialTimeout time.Duration
-	// IdleTimeout is how long a connection may be idle before it is closed. Defaults to 350 s.
-	IdleTimeout time.Duration
-	// MaxConns limits the number of concurrent connections. Defaults to 4096.
-	MaxConns int
 	// Logger; defaults to one that discards.
 	Logger *slog.Logger
 	// Changed, if set, is called whenever a target becomes ready or unready, from the goroutine
@@ -54,33 +38,8 @@ type Config struct {
 	Changed func(t Target, ready bool, reason string)
 }
 
-func (c Config) withDefaults() Config {
-	orDuration := func(d *time.Duration, def time.Duration) {
-		if *d == 0 {
-			*d = def
-		}
-	}
-	orInt := func(n *int, def int) {
-		if *n == 0 {
-			*n = def
-		}
-	}
-	orDuration(&c.Interval, 200*time.Millisecond)
-	orDuration(&c.CheckTimeout, time.Second)
-	orDuration(&c.DialTimeout, time.Second)
-	orDuration(&c.IdleTimeout, 350*time.Second)
-	orInt(&c.HealthyAfter, 1)
-	orInt(&c.UnhealthyAfter, 2)
-	orInt(&c.MaxConns, 4096)
-	if c.Logger == nil {
-		c.Logger = slog.New(slog.DiscardHandler)
-	}
-	return c
-}
-
-// Validate reports everything that is wrong with c, defaults applied.
+// Validate reports everything that is wrong with c.
 func (c Config) Validate() error {
-	c = c.withDefaults()
 	var errs []error
 	report := func(format string, args ...any) { errs = append(errs, fmt.Errorf("devproxy: "+format, args...)) }
 	if c.Listener == nil {
@@ -103,39 +62,25 @@ func (c Config) Validate() error {
 			report("Targets[%d].ReadyURL %q must be an http URL", i, t.ReadyURL)
 		}
 	}
-
-	for _, d := range []struct {
-		name string
-		d    time.Duration
-	}{
-		{"Interval", c.Interval},
-		{"CheckTimeout", c.CheckTimeout},
-		{"DialTimeout", c.DialTimeout},
-		{"IdleTimeout", c.IdleTimeout},
-	} {
-		if d.d < 0 {
-			report("%s is %v: it must be positive", d.name, d.d)
-		}
-	}
-
-	for _, n := range []struct {
-		name string
-		n    int
-	}{
-		{"HealthyAfter", c.HealthyAfter},
-		{"UnhealthyAfter", c.UnhealthyAfter},
-		{"MaxConns", c.MaxConns},
-	} {
-		if n.n < 0 {
-			report("%s is %d: it must be positive", n.name, n.n)
-		}
-	}
 	return errors.Join(errs...)
+}
+
+// limits are the same for every Door, except in tests.
+type limits struct {
+	// interval is the time between two checks of a target.
+	interval time.Duration
+	// timeout limits one check or one dial of a target.
+	timeout time.Duration
+	// idle is how long a connection may be idle before it is closed.
+	idle time.Duration
+	// conns limits the number of concurrent connections.
+	conns int
 }
 
 // Door accepts connections and passes them to ready targets.
 type Door struct {
 	cfg     Config
+	limits  limits
 	client  *http.Client
 	targets []*target
 	next    atomic.Uint64
@@ -158,12 +103,15 @@ func New(cfg Config) (*Door, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	cfg = cfg.withDefaults()
+	if cfg.Logger == nil {
+		cfg.Logger = slog.New(slog.DiscardHandler)
+	}
+
 	d := &Door{
 		cfg:      cfg,
+		limits:   limits{interval: 200 * time.Millisecond, timeout: time.Second, idle: 350 * time.Second, conns: 4096},
 		allReady: make(chan struct{}),
 		client: &http.Client{
-			Timeout: cfg.CheckTimeout,
 			// Like a real load balancer, use a new connection for each check, which detects a
 			// target that has stopped accepting.
 			Transport:     &http.Transport{DisableKeepAlives: true},
@@ -228,7 +176,7 @@ func (d *Door) Run(ctx context.Context) error {
 	}
 
 	// A slot is taken before Accept, so that connections beyond MaxConns wait in the kernel's queue.
-	slots := make(chan struct{}, d.cfg.MaxConns)
+	slots := make(chan struct{}, d.limits.conns)
 	for {
 		select {
 		case slots <- struct{}{}:

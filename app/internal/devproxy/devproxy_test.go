@@ -2,6 +2,7 @@ package devproxy
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -87,12 +88,10 @@ type door struct {
 }
 
 // run returns when the door has seen that all nodes are ready, if they are.
-func run(t *testing.T, cfg Config, nodes ...*node) *door {
+func run(t *testing.T, l limits, nodes ...*node) *door {
 	t.Helper()
 	d := &door{t: t, events: make(chan string, 100), done: make(chan error, 1)}
-	cfg.Listener = listen(t)
-	cfg.Interval = 5 * time.Millisecond
-	cfg.CheckTimeout, cfg.DialTimeout = waittest.Limit(t), waittest.Limit(t) // a slow target is none that is gone
+	cfg := Config{Listener: listen(t)}
 	for _, n := range nodes {
 		cfg.Targets = append(cfg.Targets, n.Target)
 	}
@@ -109,6 +108,10 @@ func run(t *testing.T, cfg Config, nodes ...*node) *door {
 		t.Fatal(err)
 	}
 
+	d.limits = limits{
+		interval: 5 * time.Millisecond, timeout: waittest.Limit(t), // a slow target is not gone
+		idle: cmp.Or(l.idle, d.limits.idle), conns: cmp.Or(l.conns, d.limits.conns),
+	}
 	d.addr = cfg.Listener.Addr().String()
 	var ctx context.Context
 	ctx, d.stop = context.WithCancel(t.Context())
@@ -179,7 +182,7 @@ func readLine(t *testing.T, r io.Reader) string {
 }
 
 func TestConnectionsGoRoundReadyTargets(t *testing.T) {
-	d := run(t, Config{}, newNode(t, "one", nil), newNode(t, "two", nil), newNode(t, "three", nil))
+	d := run(t, limits{}, newNode(t, "one", nil), newNode(t, "two", nil), newNode(t, "three", nil))
 	seen := map[string]int{}
 	for range 9 {
 		seen[readLine(t, d.dial())]++
@@ -193,7 +196,7 @@ func TestConnectionsGoRoundReadyTargets(t *testing.T) {
 
 func TestUnreadyTargetKeepsItsConnectionsAndGetsNoNewOnes(t *testing.T) {
 	one, two := newNode(t, "one", nil), newNode(t, "two", nil)
-	d := run(t, Config{}, one, two)
+	d := run(t, limits{}, one, two)
 	open := map[string]*net.TCPConn{}
 	for range 2 {
 		c := d.dial()
@@ -230,7 +233,7 @@ func TestUnreadyTargetKeepsItsConnectionsAndGetsNoNewOnes(t *testing.T) {
 
 func TestRejectedDialTriesAnotherTarget(t *testing.T) {
 	dead, alive := newNode(t, "dead", nil), newNode(t, "alive", nil)
-	d := run(t, Config{}, dead, alive)
+	d := run(t, limits{}, dead, alive)
 	// The page still says ready: the process died since the last check.
 	if err := dead.listener.Close(); err != nil {
 		t.Fatal(err)
@@ -248,7 +251,7 @@ func TestWithoutAReadyTargetConnectionsAreReset(t *testing.T) {
 	}
 	n := newNode(t, "one", nil)
 	n.ready.Store(false)
-	d := run(t, Config{}, n)
+	d := run(t, limits{}, n)
 	c, err := new(net.Dialer).DialContext(t.Context(), "tcp", d.addr)
 	if err == nil { // the reset may be faster than the dial
 		defer closeConn(c)
@@ -270,7 +273,7 @@ func TestOneDirectionMayEndBeforeTheOther(t *testing.T) {
 			t.Errorf("fake node: %v", err)
 		}
 	})
-	d := run(t, Config{}, n)
+	d := run(t, limits{}, n)
 	c := d.dial()
 	sent := strings.Repeat("abcdefgh", 64<<10) // more than all buffers on the way
 	if _, err := io.WriteString(c, sent); err != nil {
@@ -291,7 +294,7 @@ func TestOneDirectionMayEndBeforeTheOther(t *testing.T) {
 
 func TestConnectionsOverTheBoundWait(t *testing.T) {
 	n := newNode(t, "one", nil)
-	d := run(t, Config{MaxConns: 1}, n)
+	d := run(t, limits{conns: 1}, n)
 	first := d.dial()
 	readLine(t, first)
 	second := d.dial() // in the backlog
@@ -312,7 +315,7 @@ func TestConnectionsOverTheBoundWait(t *testing.T) {
 }
 
 func TestSilentConnectionIsClosed(t *testing.T) {
-	d := run(t, Config{IdleTimeout: 30 * time.Millisecond}, newNode(t, "one", nil))
+	d := run(t, limits{idle: 30 * time.Millisecond}, newNode(t, "one", nil))
 	if _, err := io.Copy(io.Discard, d.dial()); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("read: got %v, want the connection cut", err)
 	}
@@ -346,7 +349,7 @@ func TestOneWayTrafficPreventsIdleTimeout(t *testing.T) {
 }
 
 func TestRunCutsConnectionsWhenItEnds(t *testing.T) {
-	d := run(t, Config{}, newNode(t, "one", nil))
+	d := run(t, limits{}, newNode(t, "one", nil))
 	c := d.dial()
 	readLine(t, c)
 	d.stop()
@@ -357,7 +360,7 @@ func TestRunCutsConnectionsWhenItEnds(t *testing.T) {
 
 func TestThresholdsCountChecksInARow(t *testing.T) {
 	var checks atomic.Int64
-	answers := "10110011110000" // 1 is a success; the last is repeated
+	answers := "0101011100" // 1 is a success; the last is repeated
 	page := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		i := min(int(checks.Add(1)), len(answers)) - 1
 		if answers[i] == '0' {
@@ -366,12 +369,12 @@ func TestThresholdsCountChecksInARow(t *testing.T) {
 	}))
 	t.Cleanup(page.Close)
 	n := &node{Target: Target{Name: "flaps", Addr: "127.0.0.1:1", ReadyURL: page.URL}}
-	d := run(t, Config{HealthyAfter: 3, UnhealthyAfter: 2}, n)
+	d := run(t, limits{}, n)
 	d.expect("flaps ready")
-	if got := checks.Load(); got < 9 {
-		t.Errorf("ready after %d checks, want the third success in a row, check 9", got)
-	}
 	d.expect("flaps unready")
+	if got := checks.Load(); got < 10 {
+		t.Errorf("unready after %d checks, want the second failure in a row, check 10", got)
+	}
 }
 
 func TestValidateReportsEveryProblem(t *testing.T) {
@@ -380,7 +383,6 @@ func TestValidateReportsEveryProblem(t *testing.T) {
 			{Name: "a", Addr: "nowhere", ReadyURL: "ftp://x"},
 			{Name: "a", Addr: "127.0.0.1:1", ReadyURL: "http://127.0.0.1:2/ready"},
 		},
-		Interval: -1, MaxConns: -1,
 	}.Validate()
 	if err == nil {
 		t.Fatal("got nil, want the problems")
@@ -388,7 +390,7 @@ func TestValidateReportsEveryProblem(t *testing.T) {
 
 	for _, want := range []string{
 		"Listener is required", `Targets[0].Addr "nowhere"`, `Targets[0].ReadyURL "ftp://x"`,
-		`Targets[1].Name "a" must be set and unique`, "Interval is -1ns", "MaxConns is -1",
+		`Targets[1].Name "a" must be set and unique`,
 	} {
 		if !strings.Contains(err.Error(), want) {
 			t.Errorf("got %q, want it to contain %q", err, want)

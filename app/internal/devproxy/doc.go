@@ -17,9 +17,9 @@
 //     the other (TestOneDirectionMayEndBeforeTheOther).
 //  4. A target that becomes unready keeps its connections but receives no new ones
 //     (TestUnreadyTargetKeepsItsConnectionsAndGetsNoNewOnes).
-//  5. At most MaxConns connections are forwarded concurrently, and others wait to be accepted
+//  5. At most 4096 connections are forwarded concurrently, and others wait to be accepted
 //     (TestConnectionsOverTheBoundWait). A connection that is idle in both directions for
-//     IdleTimeout is closed (TestSilentConnectionIsClosed).
+//     350 s is closed (TestSilentConnectionIsClosed).
 //
 // If no target is ready, a connection is reset immediately so that the client does not wait.
 //

@@ -25,7 +25,7 @@ func (d *Door) serve(ctx context.Context, client net.Conn) {
 		return
 	}
 
-	p := &pair{idle: d.cfg.IdleTimeout, start: time.Now()}
+	p := &pair{idle: d.limits.idle, start: time.Now()}
 	stop := context.AfterFunc(ctx, func() {
 		reset(client)
 		reset(backend)
@@ -44,7 +44,7 @@ var errNoTarget = errors.New("no target is ready")
 
 // dial connects to a ready target. It tries each of them at most once.
 func (d *Door) dial(ctx context.Context) (net.Conn, error) {
-	dialer := net.Dialer{Timeout: d.cfg.DialTimeout}
+	dialer := net.Dialer{Timeout: d.limits.timeout}
 	err := errNoTarget
 	for _, t := range d.nextTargets() {
 		var conn net.Conn

@@ -18,6 +18,23 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
+const (
+	// roomsPerSocket limits the rooms that one client can join.
+	roomsPerSocket = 8
+	// socketsPerName limits the sockets with the same name on this node.
+	socketsPerName = 32
+	// queueBytes limits the size of each client's send queue, and nodeQueueBytes the total of the node.
+	queueBytes, nodeQueueBytes = 1 << 20, 64 << 20
+	// flood is the number of consecutive rate-limited requests that closes the connection.
+	flood = 200
+	// helloTimeout is how long a client may take to authenticate.
+	helloTimeout = 10 * time.Second
+	// pingTimeout is how long a client may take to respond to a ping.
+	pingTimeout = 10 * time.Second
+	// reconnectWithin is the period over which the clients of a stopping node reconnect.
+	reconnectWithin = 2 * time.Second
+)
+
 // Config configures a gateway. The zero value of a field selects its default.
 type Config struct {
 	// Tokens creates and verifies tokens. Required.
@@ -36,34 +53,21 @@ type Config struct {
 	Peers []string
 	// MaxRooms limits the rooms that have clients on this node. Defaults to 1000.
 	MaxRooms int
-	// RoomsPerSocket limits the rooms that one client can join. Defaults to 8.
-	RoomsPerSocket int
-	// SocketsPerName limits the sockets with the same name on this node. Defaults to 32.
-	SocketsPerName int
-	// QueueMessages and QueueBytes limit each client's send queue. They default to 256 and 1 MiB.
-	QueueMessages, QueueBytes int
-	// NodeQueueBytes limits the total size of the node's send queues. Defaults to 64 MiB.
-	NodeQueueBytes int64
+	// QueueMessages limits each client's send queue. Defaults to 256.
+	QueueMessages int
 	// Work limits each client's pending requests. Defaults to 32.
 	Work int
 	// SocketRate limits the requests of one client, and defaults to 10 per second with a burst of 40. NameRate
 	// limits all clients with the same name on this node, and defaults to twice that.
 	SocketRate, NameRate Rate
-	// Flood is the number of consecutive rate-limited requests that closes the connection. Defaults to 200.
-	Flood int
-	// HelloTimeout is how long a client may take to authenticate. Defaults to 10 s.
-	HelloTimeout time.Duration
-	// PingEvery is the ping interval. It defaults to 25 s, which is below the idle timeouts of load balancers. A
-	// client is disconnected unless it responds within PingTimeout, which defaults to 10 s.
-	PingEvery, PingTimeout time.Duration
+	// PingEvery is the ping interval. It defaults to 25 s, which is below the idle timeouts of load balancers.
+	PingEvery time.Duration
 	// IdleTimeout is how long a client may send nothing but pongs. Defaults to 2 h.
 	IdleTimeout time.Duration
 	// WriteTimeout limits the time to write one message. Defaults to 10 s.
 	WriteTimeout time.Duration
 	// AskTimeout limits a call to a room, including retries. Defaults to 15 s.
 	AskTimeout time.Duration
-	// ReconnectWithin is the period over which the clients of a stopping node reconnect. Defaults to 2 s.
-	ReconnectWithin time.Duration
 	// Logger receives the gateway's logs. By default they are discarded.
 	Logger *slog.Logger
 }
@@ -71,22 +75,14 @@ type Config struct {
 func (c Config) withDefaults() Config {
 	c.TokenTTL = cmp.Or(c.TokenTTL, time.Hour)
 	c.MaxRooms = cmp.Or(c.MaxRooms, 1000)
-	c.RoomsPerSocket = cmp.Or(c.RoomsPerSocket, 8)
-	c.SocketsPerName = cmp.Or(c.SocketsPerName, 32)
 	c.QueueMessages = cmp.Or(c.QueueMessages, 256)
-	c.QueueBytes = cmp.Or(c.QueueBytes, 1<<20)
-	c.NodeQueueBytes = cmp.Or(c.NodeQueueBytes, 64<<20)
 	c.Work = cmp.Or(c.Work, 32)
 	c.SocketRate = cmp.Or(c.SocketRate, Rate{PerSecond: 10, Burst: 40})
 	c.NameRate = cmp.Or(c.NameRate, Rate{PerSecond: 20, Burst: 80})
-	c.Flood = cmp.Or(c.Flood, 200)
-	c.HelloTimeout = cmp.Or(c.HelloTimeout, 10*time.Second)
 	c.PingEvery = cmp.Or(c.PingEvery, 25*time.Second)
-	c.PingTimeout = cmp.Or(c.PingTimeout, 10*time.Second)
 	c.IdleTimeout = cmp.Or(c.IdleTimeout, 2*time.Hour)
 	c.WriteTimeout = cmp.Or(c.WriteTimeout, 10*time.Second)
 	c.AskTimeout = cmp.Or(c.AskTimeout, 15*time.Second)
-	c.ReconnectWithin = cmp.Or(c.ReconnectWithin, 2*time.Second)
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
@@ -110,23 +106,15 @@ func (c Config) Validate() error {
 		v    int64
 	}{
 		{"MaxRooms", int64(c.MaxRooms)},
-		{"RoomsPerSocket", int64(c.RoomsPerSocket)},
-		{"SocketsPerName", int64(c.SocketsPerName)},
 		{"QueueMessages", int64(c.QueueMessages)},
-		{"QueueBytes", int64(c.QueueBytes)},
-		{"NodeQueueBytes", c.NodeQueueBytes},
 		{"Work", int64(c.Work)},
-		{"Flood", int64(c.Flood)},
 		{"SocketRate.Burst", int64(c.SocketRate.Burst)},
 		{"NameRate.Burst", int64(c.NameRate.Burst)},
 		{"TokenTTL", int64(c.TokenTTL)},
-		{"HelloTimeout", int64(c.HelloTimeout)},
 		{"PingEvery", int64(c.PingEvery)},
-		{"PingTimeout", int64(c.PingTimeout)},
 		{"IdleTimeout", int64(c.IdleTimeout)},
 		{"WriteTimeout", int64(c.WriteTimeout)},
 		{"AskTimeout", int64(c.AskTimeout)},
-		{"ReconnectWithin", int64(c.ReconnectWithin)},
 	} {
 		if f.v < 1 {
 			bad("Config.%s is %d: it must be positive, or 0 for the default", f.name, f.v)

@@ -148,12 +148,12 @@ func TestFloodIsRejectedThenDisconnected(t *testing.T) {
 	t.Parallel()
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		c := start(t, l, 1, func(cfg *gateway.Config) {
-			cfg.SocketRate, cfg.Flood = gateway.Rate{PerSecond: 0.001, Burst: 5}, 50
+			cfg.SocketRate = gateway.Rate{PerSecond: 0.001, Burst: 5}
 		})
 		k, witness := c.enter(t, 0, "mallory"), c.enter(t, 0, "witness")
 		k.join("lobby")
 		witness.join("lobby")
-		for i := range 100 {
+		for i := range 250 {
 			b, _ := json.Marshal(map[string]any{"type": "say", "room": "lobby", "id": fmt.Sprint(i), "text": "spam"})
 			if k.ws.Write(within(t), websocket.MessageText, b) != nil {
 				break // cut already
@@ -189,7 +189,7 @@ func TestNameRateLimitSpansSockets(t *testing.T) {
 	t.Parallel()
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		c := start(t, l, 1, func(cfg *gateway.Config) {
-			cfg.NameRate, cfg.SocketsPerName = gateway.Rate{PerSecond: 0.001, Burst: 6}, 3
+			cfg.NameRate = gateway.Rate{PerSecond: 0.001, Burst: 6}
 		})
 		var all []*client
 		for range 3 {
@@ -207,12 +207,15 @@ func TestNameRateLimitSpansSockets(t *testing.T) {
 			t.Errorf("got %+v, want rate-limited", a)
 		}
 
+		for range 32 - len(all) {
+			c.enter(t, 0, "mallory")
+		}
 		k := c.dial(t, 0)
 		if err := k.ws.Write(within(t), websocket.MessageText, []byte(hello(t, "mallory", time.Hour))); err != nil {
 			t.Fatal(err)
 		}
 		if code, reason := k.closes(); code != 1013 {
-			t.Errorf("the fourth socket of a name: got %d %q, want 1013", code, reason)
+			t.Errorf("the 33rd socket of a name: got %d %q, want 1013", code, reason)
 		}
 	})
 }
@@ -257,7 +260,7 @@ func TestStalledReaderIsDisconnected(t *testing.T) {
 func TestDisconnectWithoutHello(t *testing.T) {
 	t.Parallel()
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
-		c := start(t, l, 1, func(cfg *gateway.Config) { cfg.HelloTimeout = 200 * time.Millisecond })
+		c := start(t, l, 1, nil)
 		if code, reason := c.dial(t, 0).closes(); code != 4004 || !strings.Contains(reason, "no hello") {
 			t.Errorf("got %d %q, want 4004", code, reason)
 		}
@@ -282,7 +285,7 @@ func TestDisconnectWithoutPong(t *testing.T) {
 	t.Parallel()
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		c := start(t, l, 1, func(cfg *gateway.Config) {
-			cfg.PingEvery, cfg.PingTimeout = 200*time.Millisecond, 10*time.Second
+			cfg.PingEvery = 200 * time.Millisecond
 		})
 		anna := c.enter(t, 0, "anna") // reads, so that the library answers
 		anna.join("lobby")

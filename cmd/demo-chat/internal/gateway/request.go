@@ -23,7 +23,7 @@ func (s *socket) dispatch(r protocol.Request, now time.Time) {
 	if !s.allowRequest(now) {
 		s.g.counters.refused.Add(1)
 		s.refused++
-		if s.refused >= s.g.cfg.Flood {
+		if s.refused >= flood {
 			s.closeAfterQueue(protocol.CloseFlood, "far more requests than the rate allows")
 			return
 		}
@@ -79,7 +79,7 @@ func (s *socket) handleHello(r protocol.Request, now time.Time) {
 		p = &person{limiter: s.g.cfg.NameRate.newLimiter()}
 		g.people[claims.Name] = p
 	}
-	full := p.sockets >= g.cfg.SocketsPerName
+	full := p.sockets >= socketsPerName
 	if !full {
 		p.sockets++
 		s.name = claims.Name
@@ -95,7 +95,7 @@ func (s *socket) handleHello(r protocol.Request, now time.Time) {
 	s.mu.Unlock()
 	s.send(protocol.Encode(protocol.WelcomeAnswer{
 		Type: "welcome", Name: claims.Name, Node: g.cfg.NodeName, Protocol: protocol.Version, Expires: claims.Exp,
-		Limits: protocol.Limits{Text: room.MaxText, Name: room.MaxName, Rooms: g.cfg.RoomsPerSocket, Page: room.MaxPage},
+		Limits: protocol.Limits{Text: room.MaxText, Name: room.MaxName, Rooms: roomsPerSocket, Page: room.MaxPage},
 	}))
 	s.scheduleCheck()
 }
@@ -229,7 +229,7 @@ func (s *socket) execute(ctx context.Context, r protocol.Request) error {
 }
 
 func (s *socket) join(ctx context.Context, r protocol.Request) error {
-	if s.hubs[r.Room] == nil && len(s.hubs) >= s.g.cfg.RoomsPerSocket {
+	if s.hubs[r.Room] == nil && len(s.hubs) >= roomsPerSocket {
 		return &refusal{protocol.CodeRooms, "this connection has reached its limit of rooms; leave another one first", false}
 	}
 	for {

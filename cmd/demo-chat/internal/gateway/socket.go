@@ -99,7 +99,7 @@ func (g *Gateway) registerSocket(s *socket, ws *websocket.Conn) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.ws = ws
-	s.tender = time.AfterFunc(g.cfg.HelloTimeout, s.checkLiveness)
+	s.tender = time.AfterFunc(helloTimeout, s.checkLiveness)
 	s.startWriter() // end may already have been called
 	return true
 }
@@ -180,8 +180,8 @@ func (s *socket) send(message []byte) {
 	}
 
 	c := &s.g.cfg
-	full := len(s.queue) >= c.QueueMessages || (len(s.queue) > 0 && s.bytes+len(message) > c.QueueBytes)
-	if all := s.g.counters.queued.Load(); all+int64(len(message)) > c.NodeQueueBytes && s.bytes > c.QueueBytes/8 {
+	full := len(s.queue) >= c.QueueMessages || (len(s.queue) > 0 && s.bytes+len(message) > queueBytes)
+	if all := s.g.counters.queued.Load(); all+int64(len(message)) > nodeQueueBytes && s.bytes > queueBytes/8 {
 		full = true // at the node's limit, disconnect clients with long queues
 	}
 
@@ -295,7 +295,7 @@ func (s *socket) checkLiveness() {
 		return
 	}
 
-	ctx, cancel := context.WithTimeout(s.g.ctx, c.PingTimeout)
+	ctx, cancel := context.WithTimeout(s.g.ctx, pingTimeout)
 	defer cancel()
 	if err := s.ws.Ping(ctx); err != nil {
 		_ = s.ws.CloseNow()
@@ -318,7 +318,7 @@ func (s *socket) scheduleCheck() {
 
 // requestReconnect asks the client to reconnect to another node.
 func (s *socket) requestReconnect() {
-	s.send(protocol.Encode(protocol.ByeAnswer{Type: "bye", Reason: "restart", ReconnectWithin: s.g.cfg.ReconnectWithin.Milliseconds()}))
+	s.send(protocol.Encode(protocol.ByeAnswer{Type: "bye", Reason: "restart", ReconnectWithin: reconnectWithin.Milliseconds()}))
 	s.closeAfterQueue(protocol.CloseRestart, "this node stops: connect again, to another one")
 }
 

@@ -1,7 +1,6 @@
 package holdfast
 
 import (
-	"bytes"
 	"context"
 	"database/sql"
 	"encoding/json"
@@ -23,6 +22,7 @@ import (
 	sdk "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/logtest"
 	"github.com/holdfast-go/holdfast/internal/dev/testutil/patienttest"
 	"github.com/holdfast-go/holdfast/internal/dev/testutil/slowtest"
 	"github.com/holdfast-go/holdfast/internal/protocol/placement"
@@ -286,24 +286,6 @@ func (e namedExporter) ExportSpans(ctx context.Context, spans []sdk.ReadOnlySpan
 	return e.InMemoryExporter.ExportSpans(ctx, stubs.Snapshots())
 }
 
-// syncBuffer is a log that several goroutines write.
-type syncBuffer struct {
-	mu sync.Mutex
-	b  bytes.Buffer
-}
-
-func (s *syncBuffer) Write(p []byte) (int, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.b.Write(p)
-}
-
-func (s *syncBuffer) String() string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.b.String()
-}
-
 // TestTraceFollowsCommandAcrossHandoff sends traced requests through one node to
 // entities of another, which leaves: one of them must be seen to be sent, to wait for
 // the move, and to be executed and stored where the shard is then.
@@ -312,7 +294,7 @@ func TestTraceFollowsCommandAcrossHandoff(t *testing.T) {
 	t.Parallel()
 	memnet.Run(t, func(t *testing.T, l *memnet.LAN) {
 		spans := tracetest.NewInMemoryExporter()
-		var log syncBuffer
+		var log logtest.Buffer
 		i := 0
 		moving := make(chan string, 200) // the purses that are leaving node 1
 		nodes := startThree(t, l, func(c *Config) {

@@ -1,35 +1,16 @@
 package cluster
 
 import (
-	"bytes"
 	"log/slog"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/holdfast-go/holdfast/cluster/member"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/logtest"
 	"github.com/holdfast-go/holdfast/internal/protocol/placement"
 	"github.com/holdfast-go/holdfast/internal/protocol/table"
 	"github.com/holdfast-go/holdfast/internal/wire"
 )
-
-// lockedBuffer is a log that can be read during writes.
-type lockedBuffer struct {
-	mu sync.Mutex
-	b  bytes.Buffer
-}
-
-func (l *lockedBuffer) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.Write(p)
-}
-
-func (l *lockedBuffer) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.String()
-}
 
 // latePush returns a push that takes a shard from its owner, as a leader sends it after a commit.
 func latePush(t *testing.T, by *node, to member.NodeID, generation, term uint64) wire.Push {
@@ -63,7 +44,7 @@ func (r *rig) refusal(from, to *node, p wire.Push) string {
 
 func TestOnlyCurrentLeaderChangesTable(t *testing.T) {
 	inBubble(t, func(t *testing.T, r *rig) {
-		var out lockedBuffer
+		var out logtest.Buffer
 		r.change = func(c *Config) { c.Logger = slog.New(slog.NewTextHandler(&out, nil)) }
 		nodes := r.form(3)
 		old := leader(nodes...)

@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/holdfast-go/holdfast/holdfasttest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/logtest"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
@@ -60,24 +60,6 @@ func (s slowState) MarshalJSON() ([]byte, error) {
 
 func (s *slowState) UnmarshalJSON(b []byte) error { return json.Unmarshal(b, &s.Text) }
 
-// lockedLog is a log that a test can read while nodes write to it.
-type lockedLog struct {
-	mu   sync.Mutex
-	text strings.Builder
-}
-
-func (l *lockedLog) Write(b []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.Write(b)
-}
-
-func (l *lockedLog) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.String()
-}
-
 // A shutdown's transfer outlasts the limits of a move and of the leader. If the shutdown runs out of time, the log has the
 // exact number of lost states.
 func TestSlowTransferInShutdown(t *testing.T) {
@@ -106,7 +88,7 @@ func TestSlowTransferInShutdown(t *testing.T) {
 				}
 			})
 
-			log := new(lockedLog)
+			log := new(logtest.Buffer)
 			cfg := holdfasttest.Config{Runs: 1, Entities: []sharding.Entity{notes}, Logger: slog.New(slog.NewTextHandler(log, nil))}
 			holdfasttest.Run(t, cfg, func(kit *holdfasttest.Cluster) {
 				time.Sleep(2 * time.Second) // for the first rebalance

@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/holdfast-go/holdfast/holdfasttest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/logtest"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
@@ -113,17 +113,6 @@ func typeOf[S any](configure ...func(*sharding.Type[S])) sharding.Entity {
 	return typ
 }
 
-type lockedLog struct {
-	mu   sync.Mutex
-	text strings.Builder
-}
-
-func (l *lockedLog) Write(b []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.Write(b)
-}
-
 // A type whose state stays behind starts, and logs the cause, unless that is the program's choice.
 func TestStateThatCannotMove(t *testing.T) {
 	type (
@@ -154,12 +143,12 @@ func TestStateThatCannotMove(t *testing.T) {
 				t.Errorf("got the Handoff %q, want %q", got, sharding.HandoffBuffer)
 			}
 
-			var log lockedLog
+			var log logtest.Buffer
 			logger := slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))
 			holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 1, Entities: []sharding.Entity{tc.typ}, Logger: logger}, func(*holdfasttest.Cluster) {})
-			_, warning, found := strings.Cut(log.text.String(), "every deployment resets")
+			_, warning, found := strings.Cut(log.String(), "every deployment resets")
 			if found != (tc.cause != "") || !strings.Contains(warning, tc.cause) {
-				t.Errorf("got the log %q, want the cause %q", log.text.String(), tc.cause)
+				t.Errorf("got the log %q, want the cause %q", log.String(), tc.cause)
 			}
 		})
 	}

@@ -109,7 +109,7 @@ func TestShutdownWaitsForStep(t *testing.T) {
 				e := startEncoder(t, l, tt.shutdown)
 				defer e.stopAll()
 				n, began := e.node.Load(), time.Now()
-				n.steps.unknownGrace = tt.unknownGrace
+				n.departure.UnknownGrace = tt.unknownGrace
 				ctx, cancel := context.WithTimeout(t.Context(), tt.timeout)
 				defer cancel()
 
@@ -219,8 +219,8 @@ func TestUnknownGracePeriod(t *testing.T) {
 			cfg:  Config{Cluster: "test", Host: "127.0.0.1", Logger: slog.New(slog.DiscardHandler)},
 			deps: environment.Dependencies{Getenv: func(name string) string { return tt.env[name] }},
 		}}
-		if err := n.configure(t.Context()); err != nil || n.steps.unknownGrace != tt.want {
-			t.Errorf("%s: got %v, %v, want %v", name, n.steps.unknownGrace, err, tt.want)
+		if err := n.configure(t.Context()); err != nil || n.departure.UnknownGrace != tt.want {
+			t.Errorf("%s: got %v, %v, want %v", name, n.departure.UnknownGrace, err, tt.want)
 		}
 	}
 }

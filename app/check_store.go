@@ -71,7 +71,7 @@ func (f *checkStoreFlags) run(ctx context.Context, in *invocation) error {
 	cfg := in.program.Config
 	cfg.Cluster = cmp.Or(f.Cluster, cfg.Cluster)
 	return in.runUntilKilled(func() error {
-		env := &Env{Config: &cfg}
+		env := &Env{Config: &cfg, checked: f.Store}
 		return errors.Join(f.check(ctx, in, env), env.close())
 	})
 }

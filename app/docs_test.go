@@ -18,7 +18,7 @@ var update = flag.Bool("update", false, "write the tables of the manual")
 
 // The table of commands omits the settings that serve also has.
 func TestReferenceListsFlags(t *testing.T) {
-	served := slices.Concat(flagtest.Flags(t, &nodeFlags{}), flagtest.Flags(t, &sheddingFlags{}), flagtest.Flags(t, &outageFlags{}))
+	served := flagtest.Flags(t, &nodeFlags{})
 	rows := [][]string{{"command", "what it does", "flags"}}
 	for _, c := range (Program{}).commands() {
 		var own []string

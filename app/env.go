@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
@@ -25,7 +26,9 @@ type Env struct {
 	Store string
 
 	ownJournal bool
-	deferred   []func() error
+	// checked is the URL of the store that check-store reads. It is empty for other commands.
+	checked  string
+	deferred []func() error
 }
 
 // Defer registers a cleanup function, which is called after the node has stopped or has
@@ -83,5 +86,32 @@ func (e *Env) OpenView(ctx context.Context) (db *sql.DB, view *projection.SQL, e
 		return nil, nil, err
 	}
 	e.Defer(db.Close)
-	return db, dialect(db), nil
+
+	view = dialect(db)
+	if e.checked != "" {
+		err = e.connectCheckedView(view)
+	}
+	return db, view, err
+}
+
+// connectCheckedView lets check-store read the active versions from the deployed views, which Setup does not get.
+func (e *Env) connectCheckedView(view *projection.SQL) (err error) {
+	var db *sql.DB
+	dialect := projection.SQLite
+	switch path, isFile := open.File(e.checked); {
+	case isFile:
+		db, err = sql.Open("sqlite", "file:"+url.PathEscape(path+".views")+"?mode=ro&_pragma=busy_timeout(15000)")
+	case strings.HasPrefix(open.Name(e.checked), "postgres"):
+		dialect = projection.PostgreSQL
+		db, err = open.View(e.checked)
+	default:
+		return nil // such a store has no SQL views
+	}
+	if err != nil {
+		return err
+	}
+
+	e.Defer(db.Close)
+	view.StandIn(dialect(db))
+	return nil
 }

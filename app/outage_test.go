@@ -8,22 +8,6 @@ import (
 	"github.com/holdfast-go/holdfast"
 )
 
-// A program that has its own setting for Config.StoreLostAfter keeps it, and still gets the other optional flag.
-func TestOwnStoreLostAfterFlagTakesPrecedence(t *testing.T) {
-	var own struct {
-		Seconds int `arg:"--store-lost-after"`
-	}
-	p := Program{Name: "shop", Config: holdfast.Config{Cluster: "shop"}, Flags: &own}
-	if err := p.validate(p.commands()); err != nil {
-		t.Fatal(err)
-	}
-
-	got, err := configured(t, p, "--store-lost-after=90 --shed-load")
-	if err != nil || got.StoreLostAfter != 0 || got.HTTP.AdmitAll || own.Seconds != 90 {
-		t.Errorf("got %v, %+v, %+v, %v; want the program's own flag set, and load shedding", got.StoreLostAfter, got.HTTP, own, err)
-	}
-}
-
 func TestInvalidStoreLostAfter(t *testing.T) {
 	const want = "(HOLDFAST_STORE_LOST_AFTER) must be"
 	p := Program{Name: "shop", Config: holdfast.Config{Cluster: "shop", StoreLostAfter: time.Hour}}

@@ -25,16 +25,3 @@ func TestShedLoadSetting(t *testing.T) {
 		}
 	}
 }
-
-func TestOwnShedLoadFlagTakesPrecedence(t *testing.T) {
-	var own struct {
-		Above int `arg:"--shed-load"`
-	}
-	p := Program{Name: "shop", Config: holdfast.Config{Cluster: "shop"}, Flags: &own}
-	if err := p.validate(p.commands()); err != nil {
-		t.Fatal(err)
-	}
-	if got, err := configured(t, p, "--shed-load=7"); err != nil || got.HTTP.AdmitAll || own.Above != 7 {
-		t.Errorf("got %+v, %+v, %v; want only the program's own flag set", got.HTTP, own, err)
-	}
-}

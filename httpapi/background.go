@@ -90,9 +90,6 @@ func listBackground[T any](s *service, w http.ResponseWriter, r *http.Request, n
 	if _, err := strictQuery(r); err != nil {
 		return err
 	}
-	if s.Background == nil {
-		return notOffered(name)
-	}
 
 	ctx, cancel := context.WithTimeout(r.Context(), contentsWait)
 	defer cancel()

@@ -120,7 +120,7 @@ type EntityHistory struct {
 	Earlier bool `json:"earlier"`
 	// Rejections lists the recorded rejections between and after the events, oldest first.
 	Rejections []EntityRejection `json:"rejections"`
-	// Incomplete is set if keys or rejections are missing because there are too many, or because the store cannot list them.
+	// Incomplete is set if keys or rejections are missing because there are too many.
 	Incomplete bool `json:"incomplete"`
 	// RetentionMs is how long the store keeps keys and rejections, or 0 if that is unknown.
 	RetentionMs int64 `json:"retentionMs"`
@@ -222,9 +222,6 @@ func (s *service) readContents(read func(context.Context, url.Values) (any, erro
 			}
 		}
 
-		if s.Entities == nil {
-			return notOffered("the contents of entities")
-		}
 		ctx, cancel := context.WithTimeout(r.Context(), contentsWait)
 		defer cancel()
 
@@ -330,8 +327,6 @@ func (s *service) handleEntityCall(w http.ResponseWriter, r *http.Request) error
 	switch {
 	case err != nil:
 		return err
-	case s.Entities == nil:
-		return notOffered("calls to entities")
 	case !s.AllowEntityCalls:
 		return &Problem{
 			Status: http.StatusForbidden, Code: "calls-disabled",
@@ -369,9 +364,6 @@ func (s *service) handleEntityPreview(w http.ResponseWriter, r *http.Request) er
 	}
 	if err := c.validate(true); err != nil {
 		return err
-	}
-	if s.Entities == nil {
-		return notOffered("previews of calls")
 	}
 
 	ctx, cancel := context.WithTimeout(r.Context(), contentsWait)

@@ -67,8 +67,10 @@ func management(t *testing.T, change func(*httpapi.Config)) (base string, health
 
 	health = httpapi.NewHealth(httpapi.HealthConfig{})
 	c := httpapi.Config{
-		Addr: "127.0.0.1:0", Health: health, Cluster: cluster, Shards: &fakeShards{table},
-		SeedNodes: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { httpapi.WriteJSON(w, 200, "seeds") }),
+		Addr: "127.0.0.1:0", Health: health, Cluster: cluster, Shards: &fakeShards{table}, Operator: &fakeOperator{},
+		Stuck:       func() []httpapi.StuckEntity { return nil },
+		Projections: func(context.Context) ([]httpapi.ProjectionStatus, error) { return nil, nil },
+		SeedNodes:   http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { httpapi.WriteJSON(w, 200, "seeds") }),
 	}
 	if change != nil {
 		change(&c)
@@ -118,7 +120,6 @@ func TestManagementRoutes(t *testing.T) {
 		{"/cluster/members?status=joining&status=DOWN", 200, strings.Replace(members, memberA+","+memberB, "", 1)},
 		{"/cluster/members?status=cats", 400, `"code":"status-unknown","field":"status"`},
 		{"/cluster/members?state=up", 400, `"code":"parameter-unknown","field":"state"`},
-		{"/cluster/domain-events", 501, `"code":"not-offered"`},
 		{"/cluster/domain-events?type=cats", 400, `"code":"type-unknown","field":"type"`},
 		{"/cluster/shards", 200, `{"types":[{"type":"account","shards":4,"states":{"unassigned":1,"running":2,"moving":1}},{"type":"room/chat","shards":1,"states":{"unassigned":0,"running":1,"moving":0}}]}`},
 		{"/cluster/shards/account", 200, account(row0, row1, row2, row3)},
@@ -137,9 +138,6 @@ func TestManagementRoutes(t *testing.T) {
 		{"/cluster/shards/account/01", 404, `"code":"shard-unknown","field":"shard"`},
 		{"/cluster/shards/account/4", 404, `they are numbered 0 to 3`},
 		{"/cluster/shards/account/-1", 404, `"code":"shard-unknown"`},
-		{"/cluster/shards/account/1/why", 501, `"code":"not-offered"`},
-		{"/cluster/placement", 501, `"code":"not-offered"`},
-		{"/cluster/entities/hot", 501, `"code":"not-offered"`},
 		{"/cluster/entities/hot?n=0", 400, `"code":"parameter-value","field":"n"`},
 		{"/cluster/projections", 200, `{"projections":[]}`},
 	}
@@ -195,11 +193,16 @@ func TestManagementConfigReportsAllProblemsAtOnce(t *testing.T) {
 	ok := http.NotFoundHandler()
 	_, err := httpapi.New(t.Context(), httpapi.Config{Addr: "127.0.0.1:0", Routes: map[string]http.Handler{
 		"metrics": ok, "/ready": ok, "/a/*/b": ok, "/{x}": ok, "/nil": nil, "/cluster/shards/*": ok, "/cluster/sbr/simulate": ok, "/fine/*": ok,
+		"/workflows/mine": ok,
 	}})
 	if err == nil {
 		t.Fatal("got nil, want errors")
 	}
-	for _, want := range []string{"Health", "Cluster", "Shards", "SeedNodes", `"metrics"`, `"/ready"`, `"/a/*/b"`, `"/{x}"`, `"/nil"`, `"/cluster/shards/*"`, `"/cluster/sbr/simulate"`} {
+	for _, want := range []string{
+		"Health", "Cluster", "Shards", "SeedNodes",
+		`"metrics"`, `"/ready"`, `"/a/*/b"`, `"/{x}"`, `"/nil"`, `"/cluster/shards/*"`, `"/cluster/sbr/simulate"`,
+		`"/workflows/mine"`,
+	} {
 		if !strings.Contains(err.Error(), want) {
 			t.Errorf("%s is not named in: %v", want, err)
 		}

@@ -452,9 +452,6 @@ func (s *service) handleMoves(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if s.Moves == nil {
-		return notOffered("moves")
-	}
 
 	self := s.Cluster.Self()
 	out := struct {

@@ -15,6 +15,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/holdfast-go/holdfast/cluster/member"
+	"github.com/holdfast-go/holdfast/internal/cluster"
 	"github.com/holdfast-go/holdfast/internal/input/spelling"
 	"github.com/holdfast-go/holdfast/internal/protocol/placement"
 )
@@ -26,7 +27,7 @@ type Operator interface {
 	// Order has the cluster's leader execute an admin operation. It can be called on any
 	// node. If it returns a [*Problem], the server sends that Problem to the client. The
 	// Problem's MayHaveRun field reports whether the operation may have taken effect.
-	Order(ctx context.Context, o Order) (OrderReport, error)
+	Order(ctx context.Context, o Order) (cluster.OrderReport, error)
 	// Explain reports why a shard is or is not being served. It returns false if the shard does not
 	// exist.
 	Explain(key placement.Key) (placement.Explanation, bool)
@@ -49,15 +50,6 @@ type Order struct {
 	Entity string
 	// DryRun reports the planned changes without applying them.
 	DryRun bool
-}
-
-// OrderReport describes the changes that an admin operation made or, in a dry run, would make.
-type OrderReport struct {
-	Index   uint64
-	Changes []string
-	Ops     []placement.Op
-	Reasons []placement.Reason
-	Members []member.Member
 }
 
 // OrderAnswer is the response to an admin operation.
@@ -104,7 +96,7 @@ type OrderMember struct {
 }
 
 // answerOf converts a report to a response, replacing member IDs in its messages with member names.
-func answerOf(o Order, r OrderReport, members []member.Member) OrderAnswer {
+func answerOf(o Order, r cluster.OrderReport, members []member.Member) OrderAnswer {
 	out := OrderAnswer{
 		Order: o.Kind, DryRun: o.DryRun, Index: r.Index, Changes: []string{},
 		Steps: []OrderStep{}, Reasons: []OrderReason{}, Members: []OrderMember{},
@@ -172,7 +164,7 @@ func (s *service) executeMemberOrder(w http.ResponseWriter, r *http.Request, ope
 	if err != nil {
 		return err
 	}
-	return s.executeClusterOrder(w, r, Order{Kind: kind, Node: m.ID})
+	return s.executeOrder(w, r, Order{Kind: kind, Node: m.ID}, s.Operator.Order)
 }
 
 // handleShardOrder handles PUT /cluster/shards/{type}/{shard}.
@@ -204,26 +196,18 @@ func (s *service) handleShardOrder(w http.ResponseWriter, r *http.Request) error
 		}
 		o.Node = m.ID
 	}
-	return s.executeClusterOrder(w, r, o)
+	return s.executeOrder(w, r, o, s.Operator.Order)
 }
 
 // handleRebalance handles POST /cluster/rebalance.
 func (s *service) handleRebalance(w http.ResponseWriter, r *http.Request) error {
-	return s.executeClusterOrder(w, r, Order{Kind: "rebalance"})
-}
-
-// executeClusterOrder executes an admin operation in the cluster.
-func (s *service) executeClusterOrder(w http.ResponseWriter, r *http.Request, o Order) error {
-	return s.executeOrder(w, r, o, func(ctx context.Context, o Order) (OrderReport, error) {
-		if s.Operator == nil {
-			return OrderReport{}, notOffered("admin operations")
-		}
-		return s.Operator.Order(ctx, o)
-	})
+	return s.executeOrder(w, r, Order{Kind: "rebalance"}, s.Operator.Order)
 }
 
 // executeOrder executes an admin operation, logs it and writes the response.
-func (s *service) executeOrder(w http.ResponseWriter, r *http.Request, o Order, execute func(context.Context, Order) (OrderReport, error)) error {
+func (s *service) executeOrder(w http.ResponseWriter, r *http.Request, o Order,
+	execute func(context.Context, Order) (cluster.OrderReport, error),
+) error {
 	query, err := strictQuery(r, "dry-run")
 	if err != nil {
 		return err

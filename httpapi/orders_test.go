@@ -13,6 +13,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/cluster/member"
 	"github.com/holdfast-go/holdfast/httpapi"
+	"github.com/holdfast-go/holdfast/internal/cluster"
 	"github.com/holdfast-go/holdfast/internal/dev/testutil/slowtest"
 	"github.com/holdfast-go/holdfast/internal/protocol/placement"
 )
@@ -26,15 +27,15 @@ type fakeOperator struct {
 	here   *httpapi.ShardHere
 }
 
-func (f *fakeOperator) Order(ctx context.Context, o httpapi.Order) (httpapi.OrderReport, error) {
+func (f *fakeOperator) Order(ctx context.Context, o httpapi.Order) (cluster.OrderReport, error) {
 	f.orders = append(f.orders, fmt.Sprintf("%s %s %s %v", o.Kind, o.Node, o.Shard, o.DryRun))
 	if end, ok := ctx.Deadline(); ok {
 		f.wait = time.Until(end).Round(time.Second)
 	}
 	if f.err != nil {
-		return httpapi.OrderReport{}, f.err
+		return cluster.OrderReport{}, f.err
 	}
-	return httpapi.OrderReport{
+	return cluster.OrderReport{
 		Index: 80, Changes: []string{"it moves"}, Ops: []placement.Op{{Kind: placement.BeginMove, Key: placement.Key{Type: "account", Shard: 1}, Node: "b"}},
 		Reasons: []placement.Reason{{Type: "account", Action: placement.Evacuate, Shards: 1, Text: "b is better"}},
 		Members: []member.Member{someone("a", member.Leaving, 1)},
@@ -314,7 +315,7 @@ func FuzzPaths(f *testing.F) {
 			op.orders = nil
 			h.ServeHTTP(w, req)
 			kind := w.Header().Get("Content-Type")
-			if (w.Code >= 500 && w.Code != 501) || (w.Code >= 400 && kind != "application/problem+json") {
+			if w.Code >= 500 || (w.Code >= 400 && kind != "application/problem+json") {
 				t.Fatalf("%s %s: got %d %s", method, req.URL, w.Code, kind)
 			}
 			if len(op.orders) > 0 && (w.Code != 200 || method == http.MethodGet) {

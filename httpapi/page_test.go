@@ -45,10 +45,4 @@ func TestDashboardPolicyAndCaching(t *testing.T) {
 			t.Errorf("Routes with %q got %v, want an error", pattern, err)
 		}
 	}
-
-	for _, path := range []string{"/cluster/moves", "/cluster/node", "/cluster/sbr/decisions"} {
-		if got, _ := ask(http.MethodGet, path, ""); got != http.StatusNotImplemented {
-			t.Errorf("GET %s of a server without a source got %d, want 501", path, got)
-		}
-	}
 }

@@ -30,9 +30,6 @@ func (s *service) handleProblems(w http.ResponseWriter, r *http.Request) error {
 	if _, err := strictQuery(r); err != nil {
 		return err
 	}
-	if s.Problems == nil {
-		return notOffered("problems")
-	}
 
 	// Empty lists must be encoded as [], not as null.
 	out := ProblemReport{At: truncateToMillis(time.Now()), Level: allWell, Hidden: !s.isAuthenticated(r), Report: s.Problems(r.Context())}

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/holdfast-go/holdfast/internal/cluster"
 	"github.com/holdfast-go/holdfast/internal/protocol/placement"
 )
 
@@ -59,19 +60,18 @@ func (s *service) handleProjections(w http.ResponseWriter, r *http.Request) erro
 	out := struct {
 		Projections []ProjectionStatus `json:"projections"`
 	}{[]ProjectionStatus{}}
-	if s.Projections != nil {
-		found, err := s.Projections(r.Context())
-		if err != nil {
-			return s.redactError(r, &Problem{Status: http.StatusServiceUnavailable, Code: "projections-unknown", Detail: fmt.Sprintf("the positions of the projections cannot be read: %v", err), Retryable: true})
+
+	found, err := s.Projections(r.Context())
+	if err != nil {
+		return s.redactError(r, &Problem{Status: http.StatusServiceUnavailable, Code: "projections-unknown", Detail: fmt.Sprintf("the positions of the projections cannot be read: %v", err), Retryable: true})
+	}
+	hidden := !s.isAuthenticated(r)
+	for _, p := range found {
+		p.Slices = append([]ProjectionSlice{}, p.Slices...)
+		for i := 0; hidden && i < len(p.Slices); i++ {
+			p.Slices[i].redact()
 		}
-		hidden := !s.isAuthenticated(r)
-		for _, p := range found {
-			p.Slices = append([]ProjectionSlice{}, p.Slices...)
-			for i := 0; hidden && i < len(p.Slices); i++ {
-				p.Slices[i].redact()
-			}
-			out.Projections = append(out.Projections, p)
-		}
+		out.Projections = append(out.Projections, p)
 	}
 	WriteJSON(w, http.StatusOK, out)
 	return nil
@@ -126,16 +126,14 @@ func (s *service) handleProjectionOrder(w http.ResponseWriter, r *http.Request) 
 		return unprocessable("field-missing", "entity", "skip requires the entity and the seq of the event")
 	case !skips && (req.Entity != "" || req.Seq != 0):
 		return unprocessable("field-unknown", "entity", req.Operation+" takes no event")
-	case s.OrderProjection == nil:
-		return notOffered("operations on projections")
 	}
 
 	// This Order only identifies the operation in the log and the response. The function executes req.
 	logged := Order{Kind: kind, Shard: placement.Key{Type: fmt.Sprintf("projection/%s/v%d", req.Name, req.Version)}, Entity: req.Entity}
-	return s.executeOrder(w, r, logged, func(ctx context.Context, o Order) (OrderReport, error) {
+	return s.executeOrder(w, r, logged, func(ctx context.Context, o Order) (cluster.OrderReport, error) {
 		req.DryRun = o.DryRun
 		change, err := s.OrderProjection(ctx, req)
-		report := OrderReport{Index: s.Cluster.View().Index}
+		report := cluster.OrderReport{Index: s.Cluster.View().Index}
 		if change != "" {
 			report.Changes = []string{change}
 		}

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/holdfast-go/holdfast/internal/cluster"
 )
 
 // Background lets the management server list reactions and schedules, and apply remedies to
@@ -137,7 +139,7 @@ func (s *service) remedyHandler(subject string, operations ...string) func(http.
 		if err != nil {
 			return err
 		}
-		report := OrderReport{Index: s.Cluster.View().Index}
+		report := cluster.OrderReport{Index: s.Cluster.View().Index}
 		if change != "" {
 			report.Changes = []string{change}
 		}
@@ -151,9 +153,6 @@ func (s *service) applyRemedy(r *http.Request, kind string, q Remedy) (string, e
 	wait, err := preferredWait(r.Header)
 	if err != nil {
 		return "", err
-	}
-	if s.Background == nil {
-		return "", notOffered("remedies")
 	}
 
 	ctx, cancel := context.WithTimeout(r.Context(), wait)

@@ -171,9 +171,6 @@ func (s *service) handleNodeStatus(w http.ResponseWriter, r *http.Request) error
 	if _, err := strictQuery(r); err != nil {
 		return err
 	}
-	if s.Status == nil {
-		return notOffered("the status of the node")
-	}
 
 	self, view := s.Cluster.Self(), s.Cluster.View()
 	ready := s.Health.Ask(r.Context(), Ready)
@@ -206,9 +203,6 @@ func (s *service) handleNodeStatus(w http.ResponseWriter, r *http.Request) error
 func (s *service) handleDecisions(w http.ResponseWriter, r *http.Request) error {
 	if _, err := strictQuery(r); err != nil {
 		return err
-	}
-	if s.Decisions == nil {
-		return notOffered("decisions")
 	}
 
 	self := s.Cluster.Self()

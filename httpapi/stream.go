@@ -20,9 +20,6 @@ func (s *service) handleEvents(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if s.Events == nil {
-		return notOffered("events")
-	}
 
 	w.Header().Set("Content-Type", "text/event-stream")
 	if r.Method == http.MethodHead {

@@ -3,12 +3,12 @@ package httpapi_test
 import (
 	"context"
 	"fmt"
-	"net/http"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/holdfast-go/holdfast/httpapi"
+	"github.com/holdfast-go/holdfast/internal/cluster"
 )
 
 // fakeWorkflows has one workflow, and keeps what it was asked.
@@ -33,9 +33,9 @@ func (f *fakeWorkflows) History(context.Context, string, string) ([]byte, error)
 	return []byte(`{"secret":1}`), nil
 }
 
-func (f *fakeWorkflows) Order(_ context.Context, o httpapi.Order, reason string) (httpapi.OrderReport, error) {
+func (f *fakeWorkflows) Order(_ context.Context, o httpapi.Order, reason string) (cluster.OrderReport, error) {
 	f.asked = append(f.asked, fmt.Sprintf("%s %s %s %q %v", o.Kind, o.Shard.Type, o.Entity, reason, o.DryRun))
-	return httpapi.OrderReport{Changes: []string{"it goes on"}}, nil
+	return cluster.OrderReport{Changes: []string{"it goes on"}}, nil
 }
 
 func TestWorkflowsAreShownAndSteered(t *testing.T) {
@@ -78,15 +78,5 @@ func TestWorkflowsAreShownAndSteered(t *testing.T) {
 		if status != tt.status || !strings.Contains(compact(t, body), tt.want) || strings.Join(f.asked, "; ") != tt.asked {
 			t.Errorf("%s %s %s: got %d %s and asked %q, want %d %s and %q", tt.method, tt.path, tt.body, status, body, f.asked, tt.status, tt.want, tt.asked)
 		}
-	}
-}
-
-func TestProgramOverridesWorkflowsRoute(t *testing.T) {
-	base, _ := management(t, func(c *httpapi.Config) {
-		c.Workflows = &fakeWorkflows{}
-		c.Routes = map[string]http.Handler{"/workflows": http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { httpapi.WriteJSON(w, 200, "mine") })}
-	})
-	if status, body, _ := get(t, client(t), base+"/workflows"); status != 200 || !strings.Contains(body, "mine") {
-		t.Errorf("got %d %s, want the program's own answer", status, body)
 	}
 }

@@ -159,24 +159,6 @@ func TestErasedDurableStateIsEmpty(t *testing.T) {
 	}
 }
 
-// old is a store that does not know the field.
-type old struct{ journal.Journal }
-
-// A store that cannot erase replies is rejected at startup.
-func TestEraseRequiresEraserStore(t *testing.T) {
-	def := newPeople(0).BindStore(old{memory.New()}, persistence.BindOptions{}).Definition()
-	if def.Err == nil || !strings.Contains(def.Err.Error(), "journal.Eraser") {
-		t.Errorf("got %v, want the remedy", def.Err)
-	}
-	if err := newAccountsOn(old{memory.New()}); err != nil {
-		t.Errorf("a type that erases nothing: %v", err)
-	}
-}
-
-func newAccountsOn(store journal.Journal) error {
-	return newBank().accounts.BindStore(store, persistence.BindOptions{Now: time.Now}).Definition().Err
-}
-
 // The program that erases is older than the one that stored the state.
 func TestEraseRemovesUnknownFields(t *testing.T) {
 	store := memory.New()

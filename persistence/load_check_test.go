@@ -9,7 +9,6 @@ import (
 
 	"github.com/holdfast-go/holdfast/internal/testkit/shardtest"
 	"github.com/holdfast-go/holdfast/persistence"
-	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
 	"github.com/holdfast-go/holdfast/sharding"
 )
@@ -43,8 +42,5 @@ func TestRefusedListsUnreadableEntities(t *testing.T) {
 	}
 	if got := maps.Collect(persistence.Unloadable(t.Context(), store, next)); len(got) > 0 {
 		t.Errorf("by the release itself: got %v, want none", got)
-	}
-	if got := maps.Collect(persistence.Unloadable(t.Context(), struct{ journal.Journal }{store}, before)); !contains(got[""], "cannot list") {
-		t.Errorf("of a store that is no Lister: got %v, want an error that says so", got)
 	}
 }

@@ -59,7 +59,6 @@ func TestReminderScanDoesNotClaimEntities(t *testing.T) {
 // listCounter has no index of IDs. It lists two streams per page, and counts the scans and the pages.
 type listCounter struct {
 	journal.Journal
-	journal.Lister
 
 	scans, pages atomic.Int64
 }
@@ -69,7 +68,7 @@ func (s *listCounter) ListStreams(ctx context.Context, after journal.Cursor, _ i
 	if after == "" {
 		s.scans.Add(1)
 	}
-	return s.Lister.ListStreams(ctx, after, 2)
+	return s.Journal.ListStreams(ctx, after, 2)
 }
 
 // deployment runs one node at a time, with the version that the test chooses.
@@ -91,7 +90,7 @@ const scannedEntities = 40
 func deploy(t *testing.T, version string) (*deployment, *agenda) {
 	t.Helper()
 	store := memory.New()
-	a, d := newAgenda(1, 0, finishReminder), &deployment{store: &listCounter{Journal: store, Lister: store}}
+	a, d := newAgenda(1, 0, finishReminder), &deployment{store: &listCounter{Journal: store}}
 	d.cluster, _ = newCluster(t, a)
 	node := d.start(a, version)
 	d.assign(node)

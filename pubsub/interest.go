@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/cluster/member"
+	"github.com/holdfast-go/holdfast/internal/protocol/table"
 	"github.com/holdfast-go/holdfast/internal/remote"
 	"github.com/holdfast-go/holdfast/internal/wait"
 	"github.com/holdfast-go/holdfast/sharding"
@@ -68,7 +69,7 @@ func (ps *PubSub) TableReset(t sharding.TableView) {
 }
 
 // TableChanged implements sharding.TableObserver.
-func (ps *PubSub) TableChanged(d sharding.TableDelta) {
+func (ps *PubSub) TableChanged(d table.Delta) {
 	if len(d.Members) == 0 {
 		return
 	}

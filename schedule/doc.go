@@ -61,8 +61,7 @@
 // with the same idempotency keys.
 //
 // Entities recognize a repeated command for only 30 days. An occurrence that is more than 29 days
-// overdue is therefore dropped, and an error is logged. If the store does not implement
-// journal.Keeper, the limit is 23 hours instead of 29 days.
+// overdue is therefore dropped, and an error is logged.
 //
 // # Guarantees
 //

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/holdfast-go/holdfast/internal/call/rerun"
 	"github.com/holdfast-go/holdfast/internal/record"
 	"github.com/holdfast-go/holdfast/internal/wiring/scheduled"
 	"github.com/holdfast-go/holdfast/sharding"
@@ -122,12 +123,8 @@ func (o *owner) decideRun(due time.Time, anyTime bool) (*scheduled.Run, error) {
 		return nil, reject("the time must not be in the future; got %s", o.formatTime(due))
 	case !next.IsZero() && !next.After(later(now, due)):
 		return nil, reject("the run for %s is about to start", o.formatTime(next))
-	case now.Sub(due) > o.window:
-		limit := fmt.Sprint(int(o.window.Hours()), " hours")
-		if o.window >= 48*time.Hour {
-			limit = fmt.Sprint(int(o.window.Hours()/24), " days")
-		}
-		return nil, reject("the time must be within the last %s, or commands could run twice", limit)
+	case now.Sub(due) > rerun.Window:
+		return nil, reject("the time must be within the last %d days, or commands could run twice", rerun.Window/(24*time.Hour))
 	}
 	return &scheduled.Run{Due: due, Manual: true, Cluster: o.cluster}, nil
 }

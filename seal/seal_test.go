@@ -93,7 +93,7 @@ func TestOpenFailsAfterKeyErasure(t *testing.T) {
 	}
 
 	var export bytes.Buffer
-	store, ok := kit.Journal().(archive.Store)
+	store, ok := kit.Journal().(journal.Journal)
 	if !ok {
 		t.Fatal("the store of the kit cannot be exported")
 	}

@@ -94,8 +94,7 @@ func (s inJournal) Erase(ctx context.Context, of string) error {
 			}
 			return nil, err
 		}
-		_, erases := journal.As[journal.Eraser](s.journal)
-		return &journal.Append{Events: []journal.Event{{Type: erasedEvent, Version: 1}}, Forget: true, EraseReplies: erases}, nil
+		return &journal.Append{Events: []journal.Event{{Type: erasedEvent, Version: 1}}, Forget: true, EraseReplies: true}, nil
 	})
 }
 

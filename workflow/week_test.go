@@ -13,8 +13,8 @@ import (
 	"github.com/holdfast-go/holdfast/workflow"
 )
 
-// forgetful is a store that does not know which records live long.
-type forgetful struct {
+// stalling stops accepting the writes of a workflow.
+type stalling struct {
 	journal.Journal
 	// writes of the workflow so far; it takes two, that it began and that the first call
 	// does, and no more until it is up.
@@ -22,7 +22,7 @@ type forgetful struct {
 	up     atomic.Bool
 }
 
-func (f *forgetful) Append(ctx context.Context, batch []journal.Append) []journal.Result {
+func (f *stalling) Append(ctx context.Context, batch []journal.Append) []journal.Result {
 	if !f.up.Load() && batch[0].Stream.Type == "transfer" && f.writes.Add(1) > 2 {
 		out := make([]journal.Result, len(batch))
 		for i := range out {
@@ -33,29 +33,20 @@ func (f *forgetful) Append(ctx context.Context, batch []journal.Append) []journa
 	return f.Journal.Append(ctx, batch)
 }
 
-// keeping is one that does.
-type keeping struct{ *forgetful }
-
-func (keeping) Keeps() {}
-
 // TestWeekBetweenCallAndReply: money is withdrawn, and then no workflow gets on for
-// a week.
+// a week, or for longer than the store keeps the record.
 func TestWeekBetweenCallAndReply(t *testing.T) {
 	slowtest.Skip(t)
-	for _, keeps := range []bool{true, false} {
+	for _, days := range []time.Duration{7, 30} {
 		bubble(t, func(t *testing.T) {
 			transfers := newType("transfer", move)
-			broken := &forgetful{Journal: memory.New()}
-			var store journal.Journal = broken
-			if keeps {
-				store = keeping{broken}
-			}
+			broken := &stalling{Journal: memory.New()}
 
 			// The node that goes down has the first clock, and the one that comes after it
 			// that of a week later: a virtual week of real regions takes a minute.
 			var ahead atomic.Int64
 			now := func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
-			w := newWorld(t, 0, store)
+			w := newWorld(t, 0, broken)
 			start := func() {
 				next := w.Start(setup(w, now, accounts, transfers))
 				w.Place()
@@ -69,21 +60,21 @@ func TestWeekBetweenCallAndReply(t *testing.T) {
 			mustStart(within(t, time.Minute), t, transfers, w.client, "x", transfer{"a", "b", 100})
 			time.Sleep(time.Second)
 			wantBalance(t, w.client, "a", 900)
-			ahead.Store(int64(7 * 24 * time.Hour))
+			ahead.Store(int64(days * 24 * time.Hour))
 			start()
 			broken.up.Store(true)
 			time.Sleep(5 * time.Minute) // reminders are looked for once a minute
 			s := must[workflow.Status](t)(transfers.Status(within(t, time.Minute), w.client, "x"))
-			if !keeps {
+			if days == 30 {
 				if s.Stage != workflow.Blocked || !strings.Contains(s.Why, "is no longer known") {
-					t.Errorf("a store that forgets: got %+v, want blocked", s)
+					t.Errorf("after 30 days: got %+v, want blocked", s)
 				}
 				wantBalance(t, w.client, "a", 900)
 				return
 			}
 
 			if s.Stage != workflow.Done {
-				t.Errorf("a store that keeps the record: got %+v, want done", s)
+				t.Errorf("after a week: got %+v, want done", s)
 			}
 			wantBalance(t, w.client, "a", 900)
 			wantBalance(t, w.client, "b", 1100)

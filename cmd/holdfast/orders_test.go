@@ -12,6 +12,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/cluster/member"
 	"github.com/holdfast-go/holdfast/httpapi"
+	"github.com/holdfast-go/holdfast/internal/cluster"
 	"github.com/holdfast-go/holdfast/internal/dev/testutil/slowtest"
 	"github.com/holdfast-go/holdfast/internal/protocol/placement"
 )
@@ -24,14 +25,14 @@ type fakeOperator struct {
 	nodes  []httpapi.PlacementNode
 }
 
-func (f *fakeOperator) Order(_ context.Context, o httpapi.Order) (httpapi.OrderReport, error) {
+func (f *fakeOperator) Order(_ context.Context, o httpapi.Order) (cluster.OrderReport, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.orders = append(f.orders, strings.TrimSpace(fmt.Sprintf("%s %s %s dry=%v", o.Kind, o.Node, o.Shard, o.DryRun)))
 	if f.err != nil {
-		return httpapi.OrderReport{}, f.err
+		return cluster.OrderReport{}, f.err
 	}
-	r := httpapi.OrderReport{Index: 99, Changes: []string{"it is ordered"}}
+	r := cluster.OrderReport{Index: 99, Changes: []string{"it is ordered"}}
 	for i := range maxSteps + 2 {
 		r.Ops = append(r.Ops, placement.Op{Kind: placement.BeginMove, Key: placement.Key{Type: "account", Shard: i}, Node: "x"})
 	}

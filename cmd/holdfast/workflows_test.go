@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/httpapi"
+	"github.com/holdfast-go/holdfast/internal/cluster"
 	"github.com/holdfast-go/holdfast/internal/dev/testutil/slowtest"
 )
 
@@ -56,8 +57,8 @@ func (f fakeWorkflows) History(_ context.Context, entityType, id string) ([]byte
 	return fmt.Appendf(nil, `{"type":%q,"id":%q}`, entityType, id), nil
 }
 
-func (f fakeWorkflows) Order(_ context.Context, o httpapi.Order, reason string) (httpapi.OrderReport, error) {
-	return httpapi.OrderReport{Changes: []string{fmt.Sprintf("%s of %s/%s %q", o.Kind, o.Shard.Type, o.Entity, reason)}}, nil
+func (f fakeWorkflows) Order(_ context.Context, o httpapi.Order, reason string) (cluster.OrderReport, error) {
+	return cluster.OrderReport{Changes: []string{fmt.Sprintf("%s of %s/%s %q", o.Kind, o.Shard.Type, o.Entity, reason)}}, nil
 }
 
 func TestWorkflowsAreSeenAndSteered(t *testing.T) {

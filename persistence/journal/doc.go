@@ -74,9 +74,8 @@
 // Implement [Journal], and test it with journaltest.Run. These interfaces are optional:
 //
 //   - [Transactor] is needed for transactions.
-//   - [Renewer] extends the life of a command record, and is recommended.
 //   - [Loader] is for a store that can read a snapshot and its events in one request.
-//   - [IDLister] is needed for the command "holdfast entity list".
+//   - [IDLister] lets the command "holdfast entity list" use an index instead of a scan.
 //
 // [Invariants]: https://github.com/holdfast-go/holdfast/blob/main/docs/internals/invariants.md
 package journal

@@ -2,7 +2,6 @@ package journal
 
 import (
 	"context"
-	"errors"
 	"strings"
 )
 
@@ -35,10 +34,9 @@ const maxScans = 10
 // ListIDs returns one page of the entity IDs of a type. The page has up to limit IDs, each
 // of which starts with prefix. Pass an empty cursor for the first page.
 //
-// If the store is an [IDLister], ListIDs uses its index. Otherwise, if the store is a
-// [Lister], ListIDs scans its streams and examines at most 10*limit of them per call. For
-// any other store, it returns [errors.ErrUnsupported].
-func ListIDs(ctx context.Context, store Streams, entityType, prefix string, after Cursor, limit int) (IDPage, error) {
+// If the store is an [IDLister], ListIDs uses its index. Otherwise it scans the store's
+// streams, and examines at most 10*limit of them per call.
+func ListIDs(ctx context.Context, store Journal, entityType, prefix string, after Cursor, limit int) (IDPage, error) {
 	if limit <= 0 || limit > MaxPage {
 		limit = MaxPage
 	}
@@ -49,13 +47,9 @@ func ListIDs(ctx context.Context, store Streams, entityType, prefix string, afte
 		return seekIDs(ctx, l, entityType, prefix, after, limit)
 	}
 
-	l, ok := As[Lister](store)
-	if !ok {
-		return IDPage{}, errors.ErrUnsupported
-	}
 	page := IDPage{Next: after, Scanned: true}
 	for scans := 0; scans < maxScans && len(page.IDs) < limit; scans++ {
-		found, err := l.ListStreams(ctx, page.Next, limit-len(page.IDs))
+		found, err := store.ListStreams(ctx, page.Next, limit-len(page.IDs))
 		if err != nil {
 			return IDPage{}, err
 		}

@@ -26,14 +26,13 @@ func (c *Command) Keep() time.Duration {
 	return 0
 }
 
-// Keeper is implemented by a store that supports [KeepPrefix].
+// Keeper is the part of a [Journal] with which a store declares that it supports [KeepPrefix].
 type Keeper interface {
 	// Keeps is a marker method and does nothing.
 	Keeps()
 }
 
-// Renewer is implemented by a store that can extend the life of a command record. All built-in
-// stores implement it.
+// Renewer is the part of a [Journal] that extends the life of a command record.
 type Renewer interface {
 	// RenewCommand restarts the retention period of a record, if the record exists. It needs no
 	// token, and is safe to repeat.

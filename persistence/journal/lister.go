@@ -30,7 +30,7 @@ type CommandPage struct {
 	More bool
 }
 
-// Lister is implemented by a store that can list its contents. Tools use it to verify or
+// Lister is the part of a [Journal] that lists its contents. Tools use it to verify or
 // copy a store. A listing can be expensive, because it may read the whole store. A listing
 // may miss data that is written while the listing runs. All other data is listed exactly
 // once.

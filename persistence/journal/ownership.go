@@ -206,10 +206,6 @@ func checkVacant(ctx context.Context, s Journal, cluster, entityType string, sha
 		return nil
 	}
 
-	l, ok := As[Lister](s)
-	if !ok {
-		return nil // the store cannot list its clusters
-	}
 	// List the clusters only if the type has events. For that some stores must read all their data, which the
 	// role of a node may not allow.
 	held, err := hasEvents(ctx, s, entityType, shards)
@@ -217,7 +213,7 @@ func checkVacant(ctx context.Context, s Journal, cluster, entityType string, sha
 		return err
 	}
 
-	others, err := otherClusters(ctx, s, l, cluster)
+	others, err := otherClusters(ctx, s, cluster)
 	if err != nil && !errors.Is(err, ErrRefused) {
 		return err
 	}
@@ -228,8 +224,8 @@ func checkVacant(ctx context.Context, s Journal, cluster, entityType string, sha
 }
 
 // otherClusters returns the other clusters that have formed on the store.
-func otherClusters(ctx context.Context, s Journal, l Lister, cluster string) ([]string, error) {
-	names, err := l.ListClaims(ctx)
+func otherClusters(ctx context.Context, s Journal, cluster string) ([]string, error) {
+	names, err := s.ListClaims(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("journal: clusters of the store: %w", err)
 	}

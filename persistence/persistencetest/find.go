@@ -86,17 +86,13 @@ func (f *finder) check(b []byte, format string, args ...any) {
 }
 
 func (f *finder) searchJournal(ctx context.Context, store journal.Journal) error {
-	l, ok := journal.As[journal.Lister](store)
-	if !ok {
-		return fmt.Errorf("cannot search a %T: it does not implement journal.Lister", store)
-	}
 	for next, more := journal.Cursor(""), true; more; {
-		page, err := l.ListStreams(ctx, next, 0)
+		page, err := store.ListStreams(ctx, next, 0)
 		if err != nil {
 			return err
 		}
 		for _, st := range page.Streams {
-			if err := f.searchStream(ctx, store, l, st); err != nil {
+			if err := f.searchStream(ctx, store, st); err != nil {
 				return err
 			}
 		}
@@ -105,7 +101,7 @@ func (f *finder) searchJournal(ctx context.Context, store journal.Journal) error
 	return nil
 }
 
-func (f *finder) searchStream(ctx context.Context, store journal.Journal, l journal.Lister, st journal.Stream) error {
+func (f *finder) searchStream(ctx context.Context, store journal.Journal, st journal.Stream) error {
 	name := st.Type + "/" + st.ID
 	kind, _ := record.Of(st.Type)
 	st = record.ForReading(st.Type, st.ID)
@@ -132,7 +128,7 @@ func (f *finder) searchStream(ctx context.Context, store journal.Journal, l jour
 	f.check(snap.Payload, "%s: snapshot", name)
 
 	for next, more := journal.Cursor(""), true; more; {
-		page, err := l.ListCommands(ctx, st, next, 0)
+		page, err := store.ListCommands(ctx, st, next, 0)
 		if err != nil {
 			return err
 		}

@@ -22,7 +22,7 @@ import (
 // moveJournal copies the ledger's store into a new SQLite file, and returns a process of the next generation.
 func (l *ledger) moveJournal() daemon.Process {
 	l.t.Helper()
-	from, _ := l.store.(archive.Store)
+	from, _ := l.store.(journal.Journal)
 	row, err := from.ReadClaim(l.t.Context(), "bank")
 	if err == nil {
 		_, _, err = from.SwapClaim(l.t.Context(), "bank", row.Version, journal.Claim{Generation: l.token.Generation})
@@ -124,7 +124,7 @@ func TestViewAfterJournalCopy(t *testing.T) {
 func TestViewAfterMoveWithRestart(t *testing.T) {
 	slowtest.Skip(t)
 	l, db := memoryRig(t)
-	from, _ := l.store.(archive.Store)
+	from, _ := l.store.(journal.Journal)
 	to := openJournal(t, filepath.Join(t.TempDir(), "moved.db"))
 	p := process(0, 1, 1)
 	claim := func(generation uint64) {
@@ -247,7 +247,7 @@ func TestIdempotentViewAfterJournalCopy(t *testing.T) {
 
 // storeWithViews is a store in which views keep their data, as they can in DynamoDB.
 type storeWithViews struct {
-	archive.Store
+	journal.Journal
 
 	names []string
 }
@@ -285,7 +285,7 @@ func TestViewInJournalStoreAfterCopy(t *testing.T) {
 				build(name, process(0, 1, 1))
 			}
 
-			from, _ := l.store.(archive.Store)
+			from, _ := l.store.(journal.Journal)
 			l.store = storeWithViews{from, []string{data}}
 			p := l.moveJournal()
 			for name, n := range want {

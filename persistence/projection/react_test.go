@@ -104,20 +104,16 @@ func TestReactionFromNow(t *testing.T) {
 
 func TestReactionAgeLimit(t *testing.T) {
 	const day = 24 * time.Hour
-	type plainStore struct{ journal.Journal }
 	for name, c := range map[string]struct {
-		store  journal.Journal
 		absent time.Duration
 		stuck  bool
 	}{
-		"28 days":                 {memory.New(), 28 * day, false},
-		"30 days":                 {memory.New(), 30 * day, true},
-		"22 hours without Keeper": {plainStore{memory.New()}, 22 * time.Hour, false},
-		"24 hours without Keeper": {plainStore{memory.New()}, day, true},
+		"28 days": {28 * day, false},
+		"30 days": {30 * day, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				l, o := newLedger(t, c.store), &outbox{}
+				l, o := newLedger(t, memory.New()), &outbox{}
 				l.deposit("anna", 1)
 				pass(365 * day) // does not count, because the reaction did not exist
 				runFor(t, o.deploy(t, l.store, projection.From(time.Time{})), time.Second)

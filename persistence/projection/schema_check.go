@@ -41,12 +41,20 @@ func (h hosted) CheckSchema(ctx context.Context) error {
 }
 
 // Replaces returns the active version if it is lower than this one, and this one has tables of its own. Those tables are
-// then incomplete. Otherwise Replaces returns 0.
+// then incomplete. Otherwise Replaces returns 0. It does not write.
 func (h hosted) Replaces(ctx context.Context) (int, error) {
 	if len(h.cfg.Schema) == 0 || h.cfg.Version == 1 {
 		return 0, nil
 	}
-	active, err := h.cfg.View.Switch(ctx, h.cfg.Name, 0)
+
+	read := func(ctx context.Context, name string) (int, error) { return h.cfg.View.Switch(ctx, name, 0) }
+	if view, ok := h.cfg.View.(interface {
+		peekActive(ctx context.Context, name string) (int, error)
+	}); ok {
+		read = view.peekActive
+	}
+
+	active, err := read(ctx, h.cfg.Name)
 	if err != nil || active >= h.cfg.Version {
 		return 0, err
 	}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/asynkron/protoactor-go/actor"
 
+	"github.com/holdfast-go/holdfast/internal/call/failures"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
@@ -120,7 +121,7 @@ func (m *mailbox) EscalateFailure(reason, message any) {
 	m.tree.logPanic(reason, debug.Stack())
 	if d := m.handling; d != nil {
 		m.handling = nil
-		m.tree.failDelivery(d, sharding.Errorf(sharding.Failed, "the actor panicked: %v", reason))
+		m.tree.failDelivery(d, sharding.Errorf(sharding.Failed, "the actor %w: %v", failures.ErrPanicked, reason))
 	}
 	if m.top {
 		m.tree.recordFailure(reason)

@@ -66,10 +66,10 @@ func TestLongMessagesFitWindow(t *testing.T) {
 
 	events.Reset(3, 77, f.members)
 	const token = "0123456789abcdef0123456789abcdef"
-	s, err := httpapi.New(t.Context(), httpapi.Config{
+	s, err := httpapi.New(t.Context(), withQuietParts(t, httpapi.Config{
 		Addr: "127.0.0.1:0", Health: httpapi.NewHealth(httpapi.HealthConfig{}), Cluster: f, Shards: f, SeedNodes: http.NotFoundHandler(), Access: httpapi.Access{Tokens: []string{token}},
 		Events: events, Status: f.status, Problems: v.problems, Projections: v.projections, Background: v,
-	})
+	}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -78,7 +78,6 @@ func TestLongMessagesFitWindow(t *testing.T) {
 	go func() { ended <- s.Run(t.Context()) }()
 	t.Cleanup(func() { <-ended }) //nolint:errcheck // Run returns when the context is canceled
 	tab := browsertest.Start(t).Tab(t)
-	tab.Allow(`: 501`)
 	tab.Open("http://" + s.Addr() + "/")
 	tab.Wait(contains("#reactions-table", "An event fails: (details require a management token)"))
 	browsertest.Eval[bool](tab, fmt.Sprintf(`(sessionStorage.setItem("holdfast-token", %q), true)`, token))

@@ -3,6 +3,7 @@
 package dashboard_test
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -124,10 +125,10 @@ func TestTroubleIsShownAndTextStaysText(t *testing.T) {
 	moves.Reset(f.members, before)
 	moves.Changed(nil, after)
 	events.Reset(3, 77, f.members)
-	s, err := httpapi.New(t.Context(), httpapi.Config{
+	s, err := httpapi.New(t.Context(), withQuietParts(t, httpapi.Config{
 		Addr: "127.0.0.1:0", Health: httpapi.NewHealth(httpapi.HealthConfig{}), Cluster: f, Shards: f, SeedNodes: http.NotFoundHandler(),
 		Events: events, Moves: moves, Status: f.status, Problems: f.problems, Projections: f.projections,
-	})
+	}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -142,7 +143,6 @@ func TestTroubleIsShownAndTextStaysText(t *testing.T) {
 		}
 	})
 	tab := browsertest.Start(t).Tab(t)
-	tab.Allow(`: 501`) // it offers no orders, and nothing that is hot
 	tab.Open("http://" + s.Addr() + "/")
 	tab.Wait(`document.querySelector("#wrong-list .what") && document.querySelector("#projections li") && document.querySelectorAll(".member").length === 10`)
 	if title := browsertest.Eval[string](tab, "document.title"); strings.Contains(title, "broken") {
@@ -184,4 +184,40 @@ func TestTroubleIsShownAndTextStaysText(t *testing.T) {
 	tab.Screenshot("dashboard trouble light")
 	tab.View(browsertest.View{Width: 1440, Height: 900, Dark: true})
 	tab.Screenshot("dashboard trouble dark")
+}
+
+// quiet has nothing to show. The tests call none of its other methods.
+type quiet struct {
+	httpapi.Operator
+	httpapi.Background
+}
+
+func (quiet) Placement() httpapi.Placement { return httpapi.Placement{} }
+
+func (quiet) Here(placement.Key) (httpapi.ShardHere, bool) { return httpapi.ShardHere{}, false }
+
+func (quiet) Reactions(context.Context) ([]httpapi.ReactionStatus, error) { return nil, nil }
+
+func (quiet) Schedules(context.Context) ([]httpapi.ScheduleStatus, error) { return nil, nil }
+
+type noWorkflows struct{ httpapi.Workflows }
+
+func (noWorkflows) List(context.Context, httpapi.WorkflowQuery) (httpapi.WorkflowPage, error) {
+	return httpapi.WorkflowPage{}, nil
+}
+
+// withQuietParts adds empty parts for everything that the page reads and c lacks.
+func withQuietParts(t *testing.T, c httpapi.Config) httpapi.Config {
+	t.Helper()
+	moves, err := httpapi.NewMoves(httpapi.MovesConfig{})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	c.Moves, c.Background = cmp.Or(c.Moves, moves), cmp.Or[httpapi.Background](c.Background, quiet{})
+	c.Operator, c.Workflows = quiet{}, noWorkflows{}
+	c.Hot = func(int) []httpapi.HotEntity { return nil }
+	c.Stuck = func() []httpapi.StuckEntity { return nil }
+	c.Decisions = func() []httpapi.Decision { return nil }
+	return c
 }

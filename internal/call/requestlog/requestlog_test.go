@@ -33,7 +33,7 @@ func openStore(t *testing.T, url string) open.Store {
 }
 
 // agree lets one writer per store race for the same names.
-func agree(t *testing.T, stores ...journal.Streams) {
+func agree(t *testing.T, stores ...journal.Journal) {
 	t.Helper()
 	got := make([][40]int, len(stores))
 	var writers sync.WaitGroup
@@ -107,13 +107,13 @@ func TestRecordsSurviveExport(t *testing.T) {
 
 // doubtful is a store whose first successful append reports an unknown outcome.
 type doubtful struct {
-	journal.Streams
+	journal.Journal
 
 	failed atomic.Bool
 }
 
 func (d *doubtful) Append(ctx context.Context, batch []journal.Append) []journal.Result {
-	results := d.Streams.Append(ctx, batch)
+	results := d.Journal.Append(ctx, batch)
 	if results[0].Err == nil && !d.failed.Swap(true) {
 		results[0].Err = journal.ErrUnknown
 	}
@@ -121,7 +121,7 @@ func (d *doubtful) Append(ctx context.Context, batch []journal.Append) []journal
 }
 
 // sluggish is a store whose reads take a second.
-type sluggish struct{ journal.Streams }
+type sluggish struct{ journal.Journal }
 
 func (sluggish) Command(context.Context, journal.Stream, string) (journal.Command, bool, error) {
 	time.Sleep(time.Second)
@@ -165,7 +165,7 @@ func TestAdmitWithSlowStore(t *testing.T) {
 
 func TestPutWithFailingStore(t *testing.T) {
 	store := memory.New()
-	log := requestlog.New(&doubtful{Streams: store}, "a", &admission.Gate{})
+	log := requestlog.New(&doubtful{Journal: store}, "a", &admission.Gate{})
 	if got, err := requestlog.Put(t.Context(), log, requestlog.Name{}, 1); got != 1 || err != nil {
 		t.Errorf("unknown outcome: got %d, %v, want 1", got, err)
 	}

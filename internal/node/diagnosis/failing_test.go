@@ -40,7 +40,7 @@ func runFlaky(t *testing.T, f func(c *holdfasttest.Cluster, work sharding.Method
 		case strings.HasPrefix(id, "panicking"):
 			panic("secret index")
 		case id == "erring":
-			return 0, errors.New("secret provider")
+			return 0, errors.New("secret provider: user code panicked") // the text does not make it a panic
 		case id == "rejecting":
 			return 0, sharding.Reject("no")
 		case id == "polling":

@@ -171,14 +171,13 @@ func (t entityType) shownEvent(rec journal.Recorded) httpapi.EntityEvent {
 // readRecords adds the keys and rejections from the command records with the numbers first to last. It never shows a
 // reply, because replies also hold the secrets of erasable entities.
 func (r *historyReader) readRecords(ctx context.Context, first, last uint64) (err error) {
-	lister, ok := journal.As[journal.Lister](r.store)
-	page := journal.CommandPage{More: ok && first <= last}
+	page := journal.CommandPage{More: first <= last}
 	if seek := bulk.Of(r.store).CommandsFrom; seek != nil {
 		page.Next = seek(first)
 	}
 
 	for pages := 0; page.More && pages < maxRecordPages; pages++ {
-		if page, err = lister.ListCommands(ctx, r.stream, page.Next, 0); err != nil {
+		if page, err = r.store.ListCommands(ctx, r.stream, page.Next, 0); err != nil {
 			return err
 		}
 		for _, c := range page.Commands {
@@ -194,7 +193,7 @@ func (r *historyReader) readRecords(ctx context.Context, first, last uint64) (er
 		return cmp.Or(cmp.Compare(a.After, b.After), a.Time.Compare(b.Time))
 	})
 	excess := max(0, len(r.page.Rejections)-maxRejections)
-	r.page.Rejections, r.page.Incomplete = r.page.Rejections[excess:], !ok || page.More || excess > 0
+	r.page.Rejections, r.page.Incomplete = r.page.Rejections[excess:], page.More || excess > 0
 	return nil
 }
 

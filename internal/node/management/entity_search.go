@@ -16,7 +16,7 @@ const tenantStep = 100
 // idsInTenants returns a page of the IDs that consist of any tenant's prefix and id, or only of id. The entities need not
 // exist. It skips the other IDs of each tenant, and takes up to limit steps.
 func idsInTenants(
-	ctx context.Context, store journal.Streams, entityType, id string, from journal.Cursor, limit int,
+	ctx context.Context, store journal.Journal, entityType, id string, from journal.Cursor, limit int,
 ) (journal.IDPage, error) {
 	index, ok := journal.As[journal.IDLister](store)
 	if !ok {

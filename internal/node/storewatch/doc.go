@@ -1,8 +1,10 @@
 // Package storewatch opens the store of a node, and detects when the store is lost.
 //
 //	store, err := storewatch.Open(ctx, cfg) // waits until it responds
-//	err = store.Own(ctx, types)             // fails if a type belongs to another cluster
+//	err = store.Check(ctx, release, cache)  // fails if the program does not fit the store
 //	err = store.Run(ctx)                    // checks it every few seconds
+//
+// [Predict] runs the same checks without changing the store, for holdfast.CheckStore.
 //
 // When the store has not responded for Config.LostAfter, Run returns an error, and the node stops. Time
 // in which the process itself was suspended does not count, and neither does a store that responds with
@@ -24,6 +26,6 @@
 //
 // # Concurrency
 //
-// CheckFields and RecordFields must be called one after the other. All other methods of a [Store] are safe for
+// Check and RecordFields must be called one after the other. All other methods of a [Store] are safe for
 // concurrent use.
 package storewatch

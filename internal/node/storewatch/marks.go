@@ -13,7 +13,8 @@ import (
 // isPermanent reports whether an error means that this process must not use the store again.
 func isPermanent(err error) bool {
 	return errors.Is(err, mark.ErrMoved) || errors.Is(err, mark.ErrIncomplete) || errors.Is(err, mark.ErrLoss) ||
-		errors.Is(err, mark.ErrTwoPrimaries) || errors.Is(err, mark.ErrParameter) || errors.Is(err, mark.ErrEncoding)
+		errors.Is(err, mark.ErrTwoPrimaries) || errors.Is(err, mark.ErrParameter) || errors.Is(err, mark.ErrEncoding) ||
+		errors.Is(err, mark.ErrNewerFormat)
 }
 
 // historian is implemented by a store that can detect lost commits.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/cluster/member"
 	"github.com/holdfast-go/holdfast/internal/protocol/placement"
+	"github.com/holdfast-go/holdfast/internal/protocol/table"
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
@@ -53,7 +54,7 @@ func (r *Relay) TableReset(sharding.TableView) {
 
 // TableChanged implements sharding.TableObserver. A shard's previous owner may not have sent its last notification,
 // and its new owner may send none. The loss of a member affects all types, because any member can commit a transaction.
-func (r *Relay) TableChanged(d sharding.TableDelta) {
+func (r *Relay) TableChanged(d table.Delta) {
 	for _, m := range d.Members {
 		if m.Status != member.Down && m.Status != member.Removed {
 			continue

@@ -8,20 +8,20 @@ import (
 
 	"github.com/holdfast-go/holdfast/cluster/member"
 	"github.com/holdfast-go/holdfast/internal/protocol/placement"
-	"github.com/holdfast-go/holdfast/sharding"
+	"github.com/holdfast-go/holdfast/internal/protocol/table"
 )
 
 func TestRechecksAfterChanges(t *testing.T) {
-	shard := func(entityType string, s placement.State) sharding.TableDelta {
-		return sharding.TableDelta{Shards: []placement.Change{{Key: placement.Key{Type: entityType}, Row: placement.Shard{State: s}}}}
+	shard := func(entityType string, s placement.State) table.Delta {
+		return table.Delta{Shards: []placement.Change{{Key: placement.Key{Type: entityType}, Row: placement.Shard{State: s}}}}
 	}
-	status := func(s member.Status) sharding.TableDelta {
-		return sharding.TableDelta{Members: []member.Member{{Status: s}}}
+	status := func(s member.Status) table.Delta {
+		return table.Delta{Members: []member.Member{{Status: s}}}
 	}
 	released, assigned := shard("account", placement.Unassigned), shard("account", placement.Running)
 	once := []int64{0, 100, 1000, 5000, 15000}
 	for name, c := range map[string]struct {
-		first, second sharding.TableDelta
+		first, second table.Delta
 		apart         time.Duration
 		want          []int64 // milliseconds
 	}{

@@ -16,6 +16,7 @@ import (
 	"github.com/holdfast-go/holdfast/actor"
 	"github.com/holdfast-go/holdfast/cluster/member"
 	"github.com/holdfast-go/holdfast/internal/protocol/placement"
+	"github.com/holdfast-go/holdfast/internal/protocol/table"
 	"github.com/holdfast-go/holdfast/internal/testkit/remotetest"
 	"github.com/holdfast-go/holdfast/sharding"
 )
@@ -62,7 +63,7 @@ type Node struct {
 	observers []sharding.TableObserver
 	// held has the table changes that the node has not received, while hold is true.
 	hold, renewed bool
-	held          []sharding.TableDelta
+	held          []table.Delta
 	cancel        context.CancelFunc
 	done          chan error
 	ended         bool
@@ -217,7 +218,7 @@ func (n *Node) reset() {
 	}
 }
 
-func (n *Node) notifyTableChanged(d sharding.TableDelta) {
+func (n *Node) notifyTableChanged(d table.Delta) {
 	for _, o := range n.observers {
 		o.TableChanged(d)
 	}
@@ -320,7 +321,7 @@ func (n *Node) Released(_ context.Context, ops []placement.Op) error {
 	return nil
 }
 
-func (w *World) changeTable(f func() sharding.TableDelta) {
+func (w *World) changeTable(f func() table.Delta) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.index++
@@ -337,13 +338,13 @@ func (w *World) changeTable(f func() sharding.TableDelta) {
 
 // Apply commits operations like a leader.
 func (w *World) Apply(ops ...placement.Op) {
-	w.changeTable(func() sharding.TableDelta {
+	w.changeTable(func() table.Delta {
 		for _, op := range ops {
 			if op.Kind == placement.Assign {
 				w.assigned++
 			}
 		}
-		return sharding.TableDelta{Shards: w.table.Apply(w.index, ops, func(id member.NodeID) bool {
+		return table.Delta{Shards: w.table.Apply(w.index, ops, func(id member.NodeID) bool {
 			s := w.members[id].Status
 			return s == member.Up || s == member.Leaving
 		})}
@@ -459,7 +460,7 @@ func (w *World) Owner(k placement.Key) *Node {
 // Expire removes all shards from a node, as if its session had expired, and assigns them to others. The node
 // itself still believes that its session is valid.
 func (w *World) Expire(n *Node) {
-	w.changeTable(func() sharding.TableDelta { return sharding.TableDelta{Shards: w.table.Drop(w.index, n.ID)} })
+	w.changeTable(func() table.Delta { return table.Delta{Shards: w.table.Drop(w.index, n.ID)} })
 	w.Place()
 }
 
@@ -477,14 +478,14 @@ func (w *World) SetStatus(self member.Node, s member.Status) {
 
 // SetMember changes a member on all nodes.
 func (w *World) SetMember(self member.Node, f func(m *member.Member)) {
-	w.changeTable(func() sharding.TableDelta {
+	w.changeTable(func() table.Delta {
 		m, ok := w.members[self.ID]
 		if !ok {
 			m = member.Member{Node: self, JoinedAt: w.index}
 		}
 		f(&m)
 		w.members[self.ID] = m
-		d := sharding.TableDelta{Members: []member.Member{m}}
+		d := table.Delta{Members: []member.Member{m}}
 		if m.Status == member.Down {
 			d.Shards = w.table.Drop(w.index, self.ID)
 		}

@@ -76,7 +76,7 @@ func TestBatchesAreSplitForAStoreWithSmallAppends(t *testing.T) {
 	archivetest.Copies(t, filled(t), narrow{memory.New()}, "bank")
 }
 
-func exported(t *testing.T, s archive.Store) string {
+func exported(t *testing.T, s journal.Journal) string {
 	t.Helper()
 	var b bytes.Buffer
 	if _, err := archive.Export(t.Context(), s, &b, archive.Options{}); err != nil {
@@ -96,7 +96,7 @@ func TestOnlyAnEmptyStoreIsImportedInto(t *testing.T) {
 	wantSame(t, into, filled(t))
 }
 
-func wantSame(t *testing.T, got, want archive.Store) {
+func wantSame(t *testing.T, got, want journal.Journal) {
 	t.Helper()
 	g, gotErr := archive.Sums(t.Context(), got, time.Time{})
 	w, wantErr := archive.Sums(t.Context(), want, time.Time{})
@@ -325,7 +325,7 @@ func TestRandomHistoriesSurviveACopy(t *testing.T) {
 			last[id] = r[0].Seq
 		}
 
-		for _, to := range []archive.Store{memory.New(), file(t)} {
+		for _, to := range []journal.Journal{memory.New(), file(t)} {
 			if _, err := archive.Copy(t.Context(), from, to, archive.Options{}); err != nil {
 				t.Fatalf("seed %d: %v", seed, err)
 			}

@@ -27,7 +27,7 @@ import (
 //
 // Recorded commands older than 23 hours are copied but not compared, because either store
 // may delete them at any moment once they are a day old.
-func Copy(ctx context.Context, from, to Store, o Options) (Footer, error) {
+func Copy(ctx context.Context, from, to journal.Journal, o Options) (Footer, error) {
 	ctx = bulk.Patient(ctx)
 	c, err := newCopier(ctx, from, to, o, false)
 	if err == nil {
@@ -70,7 +70,7 @@ func parseCopyState(row journal.Claim) (s copyState) {
 
 // copier makes one store equal to another.
 type copier struct {
-	from     Store
+	from     journal.Journal
 	to       *target
 	opts     Options
 	progress *progress
@@ -94,7 +94,7 @@ type copier struct {
 }
 
 // newCopier checks the source, and reads the state of an earlier copy.
-func newCopier(ctx context.Context, from, to Store, o Options, live bool) (c *copier, err error) {
+func newCopier(ctx context.Context, from, to journal.Journal, o Options, live bool) (c *copier, err error) {
 	c = &copier{from: from, to: newTarget(to, o), opts: o, live: live, progress: newProgress(o), since: time.Now().Add(-recordsKept), positions: carry.Positions{}}
 	if c.clusters, c.types, err = checkSource(ctx, from, o.Force || live); err != nil {
 		return nil, err

@@ -29,14 +29,14 @@ var orders = journal.Shard{Type: "order"}
 
 // source is a store with a stopped cluster, to which a test appends.
 type source struct {
-	archive.Store
+	journal.Journal
 
 	t     *testing.T
 	token journal.Token
 	last  map[string]uint64
 }
 
-func newSource(t *testing.T, store archive.Store, entities int) *source {
+func newSource(t *testing.T, store journal.Journal, entities int) *source {
 	t.Helper()
 	token, err := store.Claim(t.Context(), orders, 1, 1, "node")
 	if err := cmp.Or(err, journal.RecordOwner(t.Context(), store, "shop", map[string]int{"order": 1})); err != nil {
@@ -50,7 +50,7 @@ func newSource(t *testing.T, store archive.Store, entities int) *source {
 	return s
 }
 
-func (s *source) Unwrap() journal.Journal { return s.Store }
+func (s *source) Unwrap() journal.Journal { return s.Journal }
 
 // form writes the cluster's row.
 func (s *source) form(generation uint64, voters ...string) {
@@ -78,14 +78,14 @@ func (s *source) add(id string, events int, a journal.Append) {
 // expire deletes a command record. If the ID is empty, it deletes the stream.
 func (s *source) expire(id, command string) {
 	s.t.Helper()
-	if err := bulk.Of(s.Store).Remove(s.t.Context(), []bulk.Removal{{Stream: journal.Stream{Shard: orders, ID: id}, Token: s.token, Command: command}}); err != nil {
+	if err := bulk.Of(s.Journal).Remove(s.t.Context(), []bulk.Removal{{Stream: journal.Stream{Shard: orders, ID: id}, Token: s.token, Command: command}}); err != nil {
 		s.t.Fatal(err)
 	}
 }
 
-func (s *source) move(to archive.Store, live bool) {
+func (s *source) move(to journal.Journal, live bool) {
 	s.t.Helper()
-	if _, err := archive.Move(s.t.Context(), s.Store, to, archive.MoveOptions{Live: live}); err != nil {
+	if _, err := archive.Move(s.t.Context(), s.Journal, to, archive.MoveOptions{Live: live}); err != nil {
 		s.t.Fatal(err)
 	}
 }
@@ -397,7 +397,7 @@ func TestCopyDoesNotReuseBatches(t *testing.T) {
 	for i := range 1100 { // more than one batch
 		from.add("a", 1, journal.Append{Command: &journal.Command{ID: fmt.Sprint(i)}})
 	}
-	if _, err := archive.Copy(t.Context(), from.Store, to, archive.Options{}); err != nil {
+	if _, err := archive.Copy(t.Context(), from.Journal, to, archive.Options{}); err != nil {
 		t.Fatal(err)
 	}
 	if len(to.batches) < 2 {

@@ -32,7 +32,7 @@ type Options struct {
 // Export writes the contents of the store to w as an archive. If Export returns an error,
 // the archive is incomplete. The error is [ErrAlive], [ErrUnfinished], [ErrDamaged], or an
 // error from the store or from w.
-func Export(ctx context.Context, s Store, w io.Writer, o Options) (Footer, error) {
+func Export(ctx context.Context, s journal.Journal, w io.Writer, o Options) (Footer, error) {
 	ctx = bulk.Patient(ctx)
 	clusters, types, err := checkSource(ctx, s, o.Force)
 	if err != nil {

@@ -29,7 +29,7 @@ const placeholder = "forgotten"
 // [ErrUnfinished] or [ErrAlive] if the store is unsuitable. If Import fails after that,
 // with [ErrMalformed] or an error from the store, the store holds a partial import. Empty
 // the store before trying again.
-func Import(ctx context.Context, r io.Reader, s Store, o Options) (Footer, error) {
+func Import(ctx context.Context, r io.Reader, s journal.Journal, o Options) (Footer, error) {
 	ctx = bulk.Patient(ctx)
 	in := newReader(r)
 	h, err := in.readHeader()
@@ -74,7 +74,7 @@ func Import(ctx context.Context, r io.Reader, s Store, o Options) (Footer, error
 }
 
 // checkEmpty returns an error if the store has a stream.
-func checkEmpty(ctx context.Context, s Store) error {
+func checkEmpty(ctx context.Context, s journal.Journal) error {
 	unusable := checkUsable(ctx, s)
 	if unusable != nil && !errors.Is(unusable, mark.ErrHeld) { // the streams of a finished copy are the better reason
 		return unusable

@@ -45,7 +45,7 @@ type MoveResult struct {
 //
 // Move returns [ErrMoved] if the source has moved to another target. If the target is not a
 // built-in store, Move returns [errors.ErrUnsupported] when it must delete data from it.
-func Move(ctx context.Context, from, to Store, o MoveOptions) (MoveResult, error) {
+func Move(ctx context.Context, from, to journal.Journal, o MoveOptions) (MoveResult, error) {
 	ctx = bulk.Patient(ctx)
 	c, err := newCopier(ctx, from, to, o.Options, o.Live)
 	if err != nil {
@@ -106,7 +106,7 @@ func (c *copier) finishMove(ctx context.Context) error {
 }
 
 // setOwners stores the owners of types, with a suffix after each cluster's name.
-func setOwners(ctx context.Context, s Store, types []ownedType, suffix string) error {
+func setOwners(ctx context.Context, s journal.Journal, types []ownedType, suffix string) error {
 	for _, typ := range types {
 		if typ.Cluster == "" {
 			continue
@@ -122,7 +122,7 @@ func setOwners(ctx context.Context, s Store, types []ownedType, suffix string) e
 // Unmove removes the mark that [Move] has left in its source, so that nodes can start on that
 // store again. It reports whether there was a mark. Unmove does not change the target, and does
 // not copy any data back. If it is interrupted, it is safe to call it again.
-func Unmove(ctx context.Context, s Store) (wasMoved bool, err error) {
+func Unmove(ctx context.Context, s journal.Journal) (wasMoved bool, err error) {
 	moved, version, err := mark.Read[mark.Move](ctx, s, mark.MoveRow)
 	if err != nil || moved.ID == "" || moved.Held {
 		return false, err
@@ -155,7 +155,7 @@ func Unmove(ctx context.Context, s Store) (wasMoved bool, err error) {
 }
 
 // checkUsable returns ErrUnfinished, ErrMoved or mark.ErrHeld unless nodes can use a store normally.
-func checkUsable(ctx context.Context, s Store) error {
+func checkUsable(ctx context.Context, s journal.Journal) error {
 	moved, _, err := mark.Read[mark.Move](ctx, s, mark.MoveRow)
 	if err := cmp.Or(err, moved.Err()); err != nil {
 		return fmt.Errorf("archive: %w", err)

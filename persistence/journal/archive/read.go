@@ -25,14 +25,14 @@ const (
 type contents struct {
 	bulk.Contents
 
-	store  Store
+	store  journal.Journal
 	stream journal.Stream
 	// moreCommands is set if Commands is incomplete.
 	moreCommands bool
 }
 
 // readAll returns the contents of streams in order. An error applies only to its stream.
-func readAll(ctx context.Context, s Store, list []journal.Stream) iter.Seq2[*contents, error] {
+func readAll(ctx context.Context, s journal.Journal, list []journal.Stream) iter.Seq2[*contents, error] {
 	return func(yield func(*contents, error) bool) {
 		width := 4 // grows while the streams are small
 		for part := range slices.Chunk(list, bulkStreams) {
@@ -52,7 +52,7 @@ func readAll(ctx context.Context, s Store, list []journal.Stream) iter.Seq2[*con
 }
 
 // readBulk reads the small streams with one request, if the store supports that, and marks the others as unfit.
-func readBulk(ctx context.Context, s Store, list []journal.Stream) []contents {
+func readBulk(ctx context.Context, s journal.Journal, list []journal.Stream) []contents {
 	found, err := []bulk.Contents(nil), errors.ErrUnsupported
 	if read := bulk.Of(s).Read; read != nil {
 		found, err = read(ctx, list)
@@ -162,7 +162,7 @@ func (c *contents) commands(ctx context.Context) ([]journal.Command, error) {
 }
 
 // allCommands prefers the order of IDs, because a SQL store sorts all records of a stream for each page of ListCommands.
-func allCommands(ctx context.Context, s Store, st journal.Stream) (all []journal.Command, _ error) {
+func allCommands(ctx context.Context, s journal.Journal, st journal.Stream) (all []journal.Command, _ error) {
 	if byID := bulk.Of(s).Commands; byID != nil {
 		for after := ""; ; after = all[len(all)-1].ID {
 			page, err := byID(ctx, st, after)
@@ -192,7 +192,7 @@ func forReading(list []journal.Stream) []journal.Stream {
 }
 
 // readStore returns the contents of all streams that omit does not reject. The contents are nil if the listing fails.
-func readStore(ctx context.Context, s Store, omit func(journal.Stream) bool) iter.Seq2[*contents, error] {
+func readStore(ctx context.Context, s journal.Journal, omit func(journal.Stream) bool) iter.Seq2[*contents, error] {
 	return func(yield func(*contents, error) bool) {
 		for page, err := range listPages(ctx, s, "") {
 			if err != nil {
@@ -209,7 +209,7 @@ func readStore(ctx context.Context, s Store, omit func(journal.Stream) bool) ite
 }
 
 // summarize returns the summary of each stream.
-func summarize(ctx context.Context, s Store, list []journal.Stream) ([]bulk.Summary, error) {
+func summarize(ctx context.Context, s journal.Journal, list []journal.Stream) ([]bulk.Summary, error) {
 	if native := bulk.Of(s).Summarize; native != nil {
 		// After an error, such as a timeout, separate reads either succeed or identify the affected stream.
 		if out, err := native(ctx, list); err == nil {

@@ -273,7 +273,7 @@ func (c *copier) extendStream(ctx context.Context, w *importer, ch *change, sour
 // keepsForgotten reports whether Append.ForgetTo may be unable to delete the events from the target that the
 // source has deleted.
 func (c *copier) keepsForgotten(ctx context.Context, source *contents) (bool, error) {
-	if _, erases := journal.As[journal.Eraser](c.to.s); !erases || source.Snapshot == nil || source.Snapshot.Seq < source.Forgotten {
+	if source.Snapshot == nil || source.Snapshot.Seq < source.Forgotten {
 		return true, nil
 	}
 	if bulk.Of(c.to.s).Read != nil { // such a store has a row for each event

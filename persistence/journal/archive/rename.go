@@ -17,7 +17,7 @@ import (
 // RenameCluster is interrupted, it is safe to call it again. A held store stays held.
 //
 // The error is [ErrNoCluster], [ErrAlive], [ErrUnfinished], [ErrMoved], or an error from the store.
-func RenameCluster(ctx context.Context, s Store, from, to string, o Options) (types []string, err error) {
+func RenameCluster(ctx context.Context, s journal.Journal, from, to string, o Options) (types []string, err error) {
 	owner := to
 	if err := checkUsable(ctx, s); errors.Is(err, mark.ErrHeld) {
 		owner += mark.OwnerSuffix
@@ -99,7 +99,7 @@ func checkKnownCluster(clusters []Cluster, owned []ownedType, name string) error
 }
 
 // updateRow changes the claim row of a cluster.
-func updateRow(ctx context.Context, s Store, cluster string, change func(journal.Claim) journal.Claim) error {
+func updateRow(ctx context.Context, s journal.Journal, cluster string, change func(journal.Claim) journal.Claim) error {
 	row, err := s.ReadClaim(ctx, cluster)
 	if err != nil {
 		return fmt.Errorf("archive: claim of cluster %q: %w", cluster, err)
@@ -108,7 +108,7 @@ func updateRow(ctx context.Context, s Store, cluster string, change func(journal
 }
 
 // replaceRow replaces a claim row, which must have the given version.
-func replaceRow(ctx context.Context, s Store, cluster string, version uint64, next journal.Claim) error {
+func replaceRow(ctx context.Context, s journal.Journal, cluster string, version uint64, next journal.Claim) error {
 	_, swapped, err := s.SwapClaim(ctx, cluster, version, next)
 	switch {
 	case err != nil:

@@ -26,7 +26,7 @@ import (
 //
 // If the store lists voters, Restored first watches it for a tenth of their lease, which is 6 s
 // by default. It returns [ErrAlive] and changes nothing if a cluster is running on the store.
-func Restored(ctx context.Context, s Store) ([]Cluster, error) {
+func Restored(ctx context.Context, s journal.Journal) ([]Cluster, error) {
 	if err := checkRestorable(ctx, s); err != nil {
 		return nil, err
 	}
@@ -66,7 +66,7 @@ const minWatch, maxWatch, watchEvery = 5 * time.Second, 30 * time.Second, 250 * 
 
 // checkRestorable returns an error if a store has moved, is incomplete or is in use. A fresh copy of a live store
 // has the same contents as the original, so only a change of a claim row shows that a cluster is running.
-func checkRestorable(ctx context.Context, s Store) error {
+func checkRestorable(ctx context.Context, s journal.Journal) error {
 	if err := checkUsable(ctx, s); err != nil && !errors.Is(err, mark.ErrHeld) {
 		return err
 	}
@@ -90,7 +90,7 @@ func checkRestorable(ctx context.Context, s Store) error {
 }
 
 // isRenewed watches the claim row of a cluster, and reports whether it changes.
-func isRenewed(ctx context.Context, s Store, cluster string) (bool, error) {
+func isRenewed(ctx context.Context, s journal.Journal, cluster string) (bool, error) {
 	first, err := s.ReadClaim(ctx, cluster)
 	if err != nil {
 		return false, err
@@ -108,7 +108,7 @@ func isRenewed(ctx context.Context, s Store, cluster string) (bool, error) {
 }
 
 // recordRestore records the loss of all writes after the newest event. It extends an unacknowledged loss.
-func recordRestore(ctx context.Context, s Store) error {
+func recordRestore(ctx context.Context, s journal.Journal) error {
 	earlier, version, err := mark.Read[mark.Loss](ctx, s, mark.LossRow)
 	loss := mark.Loss{ID: rand.Text(), To: time.Now().UTC(), Restored: true}
 	if newest := bulk.Of(s).Newest; earlier.Open() {
@@ -130,7 +130,7 @@ func recordRestore(ctx context.Context, s Store) error {
 // closed, and report the problem work-held. Nodes of a release without holds refuse to
 // start. Call [Resume] to remove the mark. If Hold is interrupted, it is safe to call it again.
 // Like [Restored], it returns [ErrAlive] if a cluster is running on the store.
-func Hold(ctx context.Context, s Store) error {
+func Hold(ctx context.Context, s journal.Journal) error {
 	if err := checkRestorable(ctx, s); err != nil {
 		return err
 	}
@@ -141,7 +141,7 @@ func Hold(ctx context.Context, s Store) error {
 // a running cluster. It keeps the mark of a move or of an unfinished import, which stops nodes too.
 //
 // Internal to Holdfast: it can change in any release.
-func HoldNew(ctx context.Context, s Store) error {
+func HoldNew(ctx context.Context, s journal.Journal) error {
 	switch err := checkUsable(ctx, s); {
 	case err == nil:
 		return markHeld(ctx, s)
@@ -153,7 +153,7 @@ func HoldNew(ctx context.Context, s Store) error {
 }
 
 // markHeld writes the marks of a hold.
-func markHeld(ctx context.Context, s Store) error {
+func markHeld(ctx context.Context, s journal.Journal) error {
 	_, types, err := readRows(ctx, s)
 	if err != nil {
 		return err
@@ -166,7 +166,7 @@ func markHeld(ctx context.Context, s Store) error {
 
 // Resume removes the mark of [Hold], and reports whether there was one. Running nodes keep
 // their work held until they are restarted. If Resume is interrupted, it is safe to call it again.
-func Resume(ctx context.Context, s Store) (wasHeld bool, err error) {
+func Resume(ctx context.Context, s journal.Journal) (wasHeld bool, err error) {
 	moved, version, err := mark.Read[mark.Move](ctx, s, mark.MoveRow)
 	if err != nil || !moved.Held {
 		return false, cmp.Or(err, moved.Err())

@@ -37,7 +37,7 @@ func (s *Sum) add(other Sum) {
 // Sums computes the counts and the hash of each slice of a store, so that two stores can be
 // compared. It ignores commands that were recorded before since. It also ignores the saved
 // offsets of the views that [RebuiltViews] returns, because a copy omits them.
-func Sums(ctx context.Context, s Store, since time.Time) (map[journal.Slice]Sum, error) {
+func Sums(ctx context.Context, s journal.Journal, since time.Time) (map[journal.Slice]Sum, error) {
 	omit, err := omitFilter(ctx, s)
 	if err != nil {
 		return nil, err

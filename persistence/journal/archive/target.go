@@ -17,7 +17,7 @@ import (
 
 // target is a store that an import or a copy fills. Once its generation is set, it is safe for concurrent use.
 type target struct {
-	s     Store
+	s     journal.Journal
 	owner string
 	limit int // largest size of an append, in bytes
 	// names has the clusters to claim, and generation is the one to claim.
@@ -31,7 +31,7 @@ type target struct {
 	tokens   map[string]journal.Token
 }
 
-func newTarget(s Store, o Options) *target {
+func newTarget(s journal.Journal, o Options) *target {
 	t := &target{s: s, owner: cmp.Or(o.Owner, "import"), limit: journal.MaxEvent + journal.MaxSnapshot, claiming: make(chan struct{}, 1)}
 	t.tokens = map[string]journal.Token{}
 	if b, ok := journal.As[journal.Bounded](s); ok {

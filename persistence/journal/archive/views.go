@@ -22,7 +22,7 @@ import (
 // cannot tell which view is affected, so it returns every view that saves its offsets in
 // the store. It never returns a reaction (projection.React), because a reaction must not
 // handle an event twice.
-func RebuiltViews(ctx context.Context, s Store) ([]string, error) {
+func RebuiltViews(ctx context.Context, s journal.Journal) ([]string, error) {
 	ctx = bulk.Patient(ctx)
 	lister, ok := journal.As[journal.ViewLister](s)
 	if !ok {
@@ -58,7 +58,7 @@ func RebuiltViews(ctx context.Context, s Store) ([]string, error) {
 
 // omitFilter returns a function that reports whether an archive omits a stream. It omits the streams of
 // RebuiltViews, and the backlogs of an earlier import.
-func omitFilter(ctx context.Context, s Store) (func(journal.Stream) bool, error) {
+func omitFilter(ctx context.Context, s journal.Journal) (func(journal.Stream) bool, error) {
 	rebuilt, err := RebuiltViews(ctx, s)
 	return func(st journal.Stream) bool {
 		kind, name := record.Of(st.Type)

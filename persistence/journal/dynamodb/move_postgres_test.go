@@ -8,7 +8,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/holdfast-go/holdfast/persistence/journal/archive"
+	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/postgres"
 )
 
@@ -17,7 +17,7 @@ func TestMoveWithPostgreSQL(t *testing.T) {
 	if os.Getenv("PGPORT") == "" {
 		t.Fatal("PGPORT is not set: run this test with 'go run ./internal/dev/testutil/provide postgresql'")
 	}
-	server := storeKind{"postgres", func(t *testing.T) archive.Store {
+	server := storeKind{"postgres", func(t *testing.T) journal.Journal {
 		s, err := postgres.Open(t.Context(), postgres.Config{URL: "postgres://", Schema: fmt.Sprint("move", rand.Uint64())})
 		if err != nil {
 			t.Fatal(err)

@@ -39,11 +39,11 @@ import (
 
 type storeKind struct {
 	name string
-	open func(t *testing.T) archive.Store
+	open func(t *testing.T) journal.Journal
 }
 
 var (
-	fileKind = storeKind{"sqlite", func(t *testing.T) archive.Store {
+	fileKind = storeKind{"sqlite", func(t *testing.T) journal.Journal {
 		s, err := sqlite.Open(t.Context(), sqlite.Config{Path: filepath.Join(t.TempDir(), "journal.db")})
 		if err != nil {
 			t.Fatal(err)
@@ -51,7 +51,7 @@ var (
 		t.Cleanup(func() { _ = s.Close() })
 		return s
 	}}
-	tableKind = storeKind{"dynamodb", func(t *testing.T) archive.Store {
+	tableKind = storeKind{"dynamodb", func(t *testing.T) journal.Journal {
 		f := newFake()
 		f.on(nil, func(ctx context.Context, op string, _ any) error {
 			if op == "DeleteItem" || op == "UpdateItem" {
@@ -85,37 +85,37 @@ func burn(ctx context.Context) error {
 }
 
 // mortal is a store with small pages, whose caller may be killed during any write.
-type mortal struct{ archive.Store }
+type mortal struct{ journal.Journal }
 
-func (m mortal) Unwrap() journal.Journal { return m.Store }
+func (m mortal) Unwrap() journal.Journal { return m.Journal }
 
 func (m mortal) Bulk() bulk.Access {
-	s, _ := journal.As[interface{ Bulk() bulk.Access }](m.Store)
+	s, _ := journal.As[interface{ Bulk() bulk.Access }](m.Journal)
 	a := s.Bulk()
 	a.Store = m
 	return a
 }
 
 func (m mortal) ListStreams(ctx context.Context, after journal.Cursor, _ int) (journal.StreamPage, error) {
-	if _, items := m.Store.(simulated); items {
-		return m.Store.ListStreams(ctx, after, 150)
+	if _, items := m.Journal.(simulated); items {
+		return m.Journal.ListStreams(ctx, after, 150)
 	}
-	return m.Store.ListStreams(ctx, after, 15)
+	return m.Journal.ListStreams(ctx, after, 15)
 }
 
 func (m mortal) Append(ctx context.Context, batch []journal.Append) []journal.Result {
-	first := m.Store.Append(ctx, batch[:len(batch)/2])
+	first := m.Journal.Append(ctx, batch[:len(batch)/2])
 	_ = burn(ctx) // the second half reports it
-	return append(first, m.Store.Append(ctx, batch[len(batch)/2:])...)
+	return append(first, m.Journal.Append(ctx, batch[len(batch)/2:])...)
 }
 
 func (m mortal) SwapClaim(ctx context.Context, name string, old uint64, next journal.Claim) (journal.Claim, bool, error) {
-	row, swapped, err := m.Store.SwapClaim(ctx, name, old, next)
+	row, swapped, err := m.Journal.SwapClaim(ctx, name, old, next)
 	return row, swapped, cmp.Or(err, burn(ctx))
 }
 
 // moveWithKills repeats a move until it succeeds, and returns the number of kills.
-func moveWithKills(t *testing.T, rnd *rand.Rand, from, to archive.Store, live bool) (kills int) {
+func moveWithKills(t *testing.T, rnd *rand.Rand, from, to journal.Journal, live bool) (kills int) {
 	t.Helper()
 	for ; ; kills++ {
 		ctx, cancel := context.WithCancel(t.Context())
@@ -284,7 +284,7 @@ func (b *movingBank) step(t *testing.T, node *holdfast.Node, rnd *rand.Rand, i i
 }
 
 // awaitReaction waits until the reaction has stored its progress for a number of events.
-func (b *movingBank) awaitReaction(t *testing.T, store archive.Store, events int) {
+func (b *movingBank) awaitReaction(t *testing.T, store journal.Journal, events int) {
 	t.Helper()
 	waittest.Nil(t, "the reaction", func() error {
 		rows, err := projection.Idempotent(store).Rows(t.Context(), "mail", 1)
@@ -306,7 +306,7 @@ func (b *movingBank) distinct() int {
 }
 
 // secrets counts the places at which a store has the name of an erased person.
-func secrets(t *testing.T, s archive.Store) (n int) {
+func secrets(t *testing.T, s journal.Journal) (n int) {
 	t.Helper()
 	count := func(b []byte) { n += bytes.Count(b, []byte(`"secret"`)) }
 	if s, ok := s.(simulated); ok { // includes data that reads would skip
@@ -341,7 +341,7 @@ func secrets(t *testing.T, s archive.Store) (n int) {
 }
 
 // checkEqual compares a store with an offline copy of source, which is created by way of an archive.
-func checkEqual(t *testing.T, s, source archive.Store) archive.Counts {
+func checkEqual(t *testing.T, s, source journal.Journal) archive.Counts {
 	t.Helper()
 	var text bytes.Buffer
 	offline := memory.New()
@@ -378,7 +378,7 @@ func testMoves(t *testing.T, pairs [][2]storeKind) {
 	}
 }
 
-func testMove(t *testing.T, seed uint64, from, to archive.Store) {
+func testMove(t *testing.T, seed uint64, from, to journal.Journal) {
 	b, raw, killer, kills := newMovingBank(), newRawWriter(t, from, seed), rand.New(rand.NewPCG(seed, 1)), 0
 	node, err := b.start(t, from)
 	if err != nil {
@@ -456,7 +456,7 @@ func testMove(t *testing.T, seed uint64, from, to archive.Store) {
 func TestMoveOfRandomAppends(t *testing.T) {
 	slowtest.Skip(t)
 	for seed := range uint64(slowtest.Size(2, 12)) {
-		from, to := archive.Store(memory.New()), tableKind.open(t)
+		from, to := journal.Journal(memory.New()), tableKind.open(t)
 		if seed%3 == 0 {
 			from, to = to, from
 		}

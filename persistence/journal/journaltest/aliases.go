@@ -61,16 +61,12 @@ func checkAlias(t *testing.T, open Open) {
 
 func checkRenewal(t *testing.T, open Open) {
 	j := openHandle(t, open)
-	renewer, ok := journal.As[journal.Renewer](j)
-	if !ok {
-		t.Skip("the store is not a journal.Renewer")
-	}
 	a := newAppend(claim(t, j, shard(0), 1, 1), "a", 0, "1")
 	a.Command = command("c", "reply")
 	mustAppend(t, j, a)
 
 	for _, id := range []string{"c", "c", "missing"} {
-		if err := renewer.RenewCommand(t.Context(), a.Stream, id); err != nil {
+		if err := j.RenewCommand(t.Context(), a.Stream, id); err != nil {
 			t.Fatalf("renewing %q: %v", id, err)
 		}
 	}

@@ -8,12 +8,9 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
-// checkForgetTo tests stores that support Append.ForgetTo.
+// checkForgetTo tests Append.ForgetTo.
 func checkForgetTo(t *testing.T, open Open) {
 	j := openHandle(t, open)
-	if _, ok := journal.As[journal.Eraser](j); !ok {
-		t.Skip("the store is not a journal.Eraser, so types with KeepEvents do not start on it")
-	}
 	tok := claim(t, j, shard(0), 1, 1)
 	for n := range 4 { // two at a time
 		mustAppend(t, j, newAppend(tok, "a", uint64(2*n), fmt.Sprint(2*n+1), fmt.Sprint(2*n+2)))
@@ -64,12 +61,9 @@ func checkForgetTo(t *testing.T, open Open) {
 	}
 }
 
-// checkEraseReplies tests stores that support Append.EraseReplies.
+// checkEraseReplies tests Append.EraseReplies.
 func checkEraseReplies(t *testing.T, open Open) {
 	j := openHandle(t, open)
-	if _, ok := journal.As[journal.Eraser](j); !ok {
-		t.Skip("the store is not a journal.Eraser, so types with persistence.Erase do not start on it")
-	}
 	tok := claim(t, j, shard(0), 1, 1)
 	write := func(id string, expected uint64, n string, events ...string) {
 		a := newAppend(tok, id, expected, events...)

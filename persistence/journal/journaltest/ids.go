@@ -1,7 +1,6 @@
 package journaltest
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,12 +9,9 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
-// checkListIDs tests journal.ListIDs, which needs an optional interface.
+// checkListIDs tests journal.ListIDs.
 func checkListIDs(t *testing.T, open Open) {
 	j := openHandle(t, open)
-	if _, err := journal.ListIDs(t.Context(), j, "order", "", "", 1); errors.Is(err, errors.ErrUnsupported) {
-		return
-	}
 	ids := []string{"a", "a b", "a%", "a/1", "a/2", "a/é", "a/😀", "a0", "a_", "B", "é"}
 	for _, typ := range []string{"orde", "order", "order#reminders"} {
 		sh := journal.Shard{Type: typ}

@@ -11,14 +11,10 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
-// checkLister tests stores that implement journal.Lister, which is optional.
+// checkLister tests the methods of journal.Lister.
 func checkLister(t *testing.T, open Open) {
 	j := openHandle(t, open)
-	l, ok := j.(journal.Lister)
-	if !ok {
-		return
-	}
-	if got := listStreams(t, l, 1); len(got) != 0 {
+	if got := listStreams(t, j, 1); len(got) != 0 {
 		t.Fatalf("an empty store lists %v", got)
 	}
 
@@ -49,7 +45,7 @@ func checkLister(t *testing.T, open Open) {
 
 	slices.Sort(want)
 	for _, limit := range []int{1, 2, 0} {
-		if got := listStreams(t, l, limit); !slices.Equal(got, want) {
+		if got := listStreams(t, j, limit); !slices.Equal(got, want) {
 			t.Errorf("limit %d: got streams %q, want %q", limit, got, want)
 		}
 
@@ -57,7 +53,7 @@ func checkLister(t *testing.T, open Open) {
 		last := uint64(0)
 		next := journal.Cursor("")
 		for more := true; more; {
-			page, err := l.ListCommands(t.Context(), stream("only commands"), next, limit)
+			page, err := j.ListCommands(t.Context(), stream("only commands"), next, limit)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -79,14 +75,14 @@ func checkLister(t *testing.T, open Open) {
 		}
 	}
 
-	if page, err := l.ListCommands(t.Context(), stream("nobody"), "", 0); err != nil || len(page.Commands) > 0 || page.More {
+	if page, err := j.ListCommands(t.Context(), stream("nobody"), "", 0); err != nil || len(page.Commands) > 0 || page.More {
 		t.Errorf("commands of a stream that is not there: got %v, %v", page, err)
 	}
 
-	checkListClaims(t.Context(), t, j, l)
+	checkListClaims(t.Context(), t, j)
 	for _, err := range []error{
-		second(l.ListStreams(t.Context(), "nonsense", 0)),
-		second(l.ListCommands(t.Context(), stream("x"), "nonsense", 0)),
+		second(j.ListStreams(t.Context(), "nonsense", 0)),
+		second(j.ListCommands(t.Context(), stream("x"), "nonsense", 0)),
 	} {
 		if _, ok := errors.AsType[*journal.InvalidError](err); !ok {
 			t.Errorf("a cursor from nowhere: got %v, want an InvalidError", err)
@@ -96,11 +92,11 @@ func checkLister(t *testing.T, open Open) {
 
 func second[T any](_ T, err error) error { return err }
 
-func listStreams(t *testing.T, l journal.Lister, limit int) (out []string) {
+func listStreams(t *testing.T, j journal.Journal, limit int) (out []string) {
 	t.Helper()
 	next := journal.Cursor("")
 	for more := true; more; {
-		page, err := l.ListStreams(t.Context(), next, limit)
+		page, err := j.ListStreams(t.Context(), next, limit)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -113,7 +109,7 @@ func listStreams(t *testing.T, l journal.Lister, limit int) (out []string) {
 	return out
 }
 
-func checkListClaims(ctx context.Context, t *testing.T, j journal.Journal, l journal.Lister) {
+func checkListClaims(ctx context.Context, t *testing.T, j journal.Journal) {
 	t.Helper()
 	for _, name := range []string{"b", "a"} {
 		if _, swapped, err := j.SwapClaim(ctx, name, 0, journal.Claim{Generation: 1, Owner: "n"}); err != nil || !swapped {
@@ -121,20 +117,20 @@ func checkListClaims(ctx context.Context, t *testing.T, j journal.Journal, l jou
 		}
 	}
 
-	_, listsRows := journal.As[journal.RowLister](l)
+	_, listsRows := journal.As[journal.RowLister](j)
 	if listsRows { // other stores may list all rows as claims
 		if err := journal.RecordOwner(ctx, j, "a", map[string]int{"account": 8}); err != nil {
 			t.Fatal(err)
 		}
 	}
 
-	if got, err := l.ListClaims(ctx); err != nil || !slices.Equal(got, []string{"a", "b"}) {
+	if got, err := j.ListClaims(ctx); err != nil || !slices.Equal(got, []string{"a", "b"}) {
 		t.Errorf("got claims %q, %v, want those of the clusters a and b", got, err)
 	}
 	if !listsRows {
 		return
 	}
-	if got, err := journal.ListRows(ctx, l); err != nil || !slices.Equal(got, []string{"a", "b", journal.TypeRow("account")}) {
+	if got, err := journal.ListRows(ctx, j); err != nil || !slices.Equal(got, []string{"a", "b", journal.TypeRow("account")}) {
 		t.Errorf("got arbiter rows %q, %v, want those of the clusters, and whose the accounts are", got, err)
 	}
 }

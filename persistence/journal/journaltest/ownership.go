@@ -64,13 +64,11 @@ func checkTypesWithoutOwner(t *testing.T, open Open) {
 		t.Fatal(err)
 	}
 
-	if _, ok := j.(journal.Lister); ok {
-		if _, swapped, err := j.SwapClaim(t.Context(), "production", 0, journal.Claim{Generation: 3, Owner: "a@a:1"}); err != nil || !swapped {
-			t.Fatalf("claim: %v", err)
-		}
-		if got := ownTypes(t, j, "staging", map[string]int{"account": 64, "order": 64}); !slices.Equal(got, []string{"account"}) {
-			t.Errorf("a cluster that never formed here: got %q refused, want account", got)
-		}
+	if _, swapped, err := j.SwapClaim(t.Context(), "production", 0, journal.Claim{Generation: 3, Owner: "a@a:1"}); err != nil || !swapped {
+		t.Fatalf("claim: %v", err)
+	}
+	if got := ownTypes(t, j, "staging", map[string]int{"account": 64, "order": 64}); !slices.Equal(got, []string{"account"}) {
+		t.Errorf("a cluster that never formed here: got %q refused, want account", got)
 	}
 
 	if got := ownTypes(t, j, "production", map[string]int{"account": 64}); got != nil {

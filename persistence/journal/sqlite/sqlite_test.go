@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/internal/dev/testutil/slowtest"
+	storemark "github.com/holdfast-go/holdfast/internal/record/mark"
+	"github.com/holdfast-go/holdfast/internal/record/release"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/journaltest"
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
@@ -45,6 +47,45 @@ func TestAcknowledgedAppendsSurviveKill(t *testing.T) {
 	journaltest.Crash(t, func(dir string) (journal.Journal, error) {
 		return Open(context.Background(), Config{Path: filepath.Join(dir, "journal.db")})
 	})
+}
+
+// newerSchema creates a journal as a later release might, with a further column in each table.
+func newerSchema(t *testing.T, path string, oldest int) {
+	t.Helper()
+	closed(t, openStore(t, Config{Path: path}))
+	statements := []string{
+		"UPDATE meta SET value='99' WHERE key='schema'",
+		fmt.Sprintf("INSERT INTO claim VALUES ('%s', %d, '', '[]', 1)", storemark.FormatRow, oldest),
+	}
+	for _, table := range []string{"events", "meta", "fence", "command", "snapshot", "claim"} {
+		statements = append(statements, "ALTER TABLE "+table+" ADD COLUMN later INTEGER")
+	}
+	execSQL(t, path, statements...)
+}
+
+func TestNewerSchemaAdmitsThisRelease(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "journal.db")
+	newerSchema(t, path, release.Number)
+	s := openStore(t, Config{Path: path})
+	a := newAppend(claim(t, s), "a", 0, "1")
+	a.Command, a.Snapshot = &journal.Command{ID: "c"}, &journal.Snapshot{Seq: 1, Payload: []byte("1")}
+	mustAppend(t, s, a)
+	closed(t, s)
+
+	s, err := OpenReadOnly(t.Context(), Config{Path: path})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if page, err := s.Read(t.Context(), a.Stream, 0, 0); len(page.Events) != 1 {
+		t.Errorf("got %+v, %v; want the event", page, err)
+	}
+	closed(t, s)
+
+	// The version must not have been lowered.
+	execSQL(t, path, "DELETE FROM claim")
+	if _, err := Open(t.Context(), Config{Path: path}); !errors.Is(err, ErrNewerSchema) {
+		t.Errorf("without the row: got %v, want ErrNewerSchema", err)
+	}
 }
 
 func TestOpenRejectsNonJournalFiles(t *testing.T) {
@@ -96,6 +137,9 @@ func TestOpenRejectsNonJournalFiles(t *testing.T) {
 		{"a database of another program", run("CREATE TABLE events (ord INTEGER PRIMARY KEY)", "INSERT INTO events VALUES (7)"), "", ErrForeign, "choose another Path"},
 		{"a database with another application id", run("PRAGMA application_id=77", "CREATE TABLE x (y)"), "", ErrForeign, "choose another Path"},
 		{"a newer schema", schema("99"), "", ErrNewerSchema, "update the program"},
+		{"a newer schema that excludes this release", func(t *testing.T, path string) {
+			newerSchema(t, path, release.Number+1)
+		}, "", ErrNewerSchema, "update the program"},
 		{"a senseless schema version", schema("many"), "", ErrDamaged, "restore it from a backup"},
 		{"a journal cut within its header", journalThen(func(b []byte) []byte { return b[:60] }), "", ErrDamaged, "restore it from a backup"},
 		{"a journal cut in half", journalThen(func(b []byte) []byte { return b[:4096*10] }), "", ErrDamaged, "restore it from a backup"},

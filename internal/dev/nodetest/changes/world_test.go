@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast"
+	cs "github.com/holdfast-go/holdfast/coordinatedshutdown"
 	"github.com/holdfast-go/holdfast/internal/call/invariant"
 	"github.com/holdfast-go/holdfast/internal/testkit/memnet"
 	"github.com/holdfast-go/holdfast/persistence/journal"
@@ -54,6 +55,7 @@ func release(entities ...sharding.Entity) holdfast.Config {
 }
 
 // try starts a node, calls use unless it is nil, and stops the node. It returns the error of Start.
+// If the node rejects the store, CheckStore must report that too.
 func (w *world) try(cfg holdfast.Config, use func(ctx context.Context, n *holdfast.Node)) error {
 	w.log.Reset()
 	cfg.Journal, cfg.Host, cfg.ClusterPort, cfg.ManagementPort = w.store, "127.0.0.1", -1, -1
@@ -61,6 +63,11 @@ func (w *world) try(cfg holdfast.Config, use func(ctx context.Context, n *holdfa
 	ctx, cancel := context.WithTimeout(w.Context(), 2*time.Minute)
 	defer cancel()
 	n, err := holdfast.Start(w.lan.On(ctx), cfg)
+	if failed, ok := errors.AsType[*holdfast.StartError](err); ok && failed.Step == "store" && failed.Reason == cs.Incompatible {
+		if keys, out := w.failures(ctx, cfg, holdfast.CheckOptions{}); !strings.Contains(keys, "/startup/") {
+			w.Errorf("the node has failed with %v; got no such finding from CheckStore:\n%s", err, out)
+		}
+	}
 	if err != nil {
 		return err
 	}
@@ -91,9 +98,8 @@ func (w *world) age() { time.Sleep(8 * 24 * time.Hour) }
 // copied returns a world whose store is an import of this one's.
 func (w *world) copied() *world {
 	var file bytes.Buffer
-	from, _ := journal.As[archive.Store](w.store)
 	to := memory.New()
-	must(archive.Export(w.Context(), from, &file, archive.Options{}))
+	must(archive.Export(w.Context(), w.store, &file, archive.Options{}))
 	must(archive.Import(w.Context(), &file, to, archive.Options{}))
 	return &world{T: w.T, lan: w.lan, store: to}
 }

@@ -17,7 +17,7 @@ func TestRestoredOnLiveStore(t *testing.T) {
 	counters := persistence.NewState[int]("counter")
 	add := persistence.Update(counters, "add", func(s, n int) (int, error) { return s + n, nil }, func(s int) int { return s })
 	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Entities: []sharding.Entity{counters}}, func(c *holdfasttest.Cluster) {
-		store, _ := journal.As[archive.Store](c.Journal())
+		store, _ := journal.As[journal.Journal](c.Journal())
 		held := archive.Hold(c.Context(), store)
 		c.Kill(0)
 		if _, err := archive.Restored(c.Context(), store); !errors.Is(err, archive.ErrAlive) || !errors.Is(held, archive.ErrAlive) {

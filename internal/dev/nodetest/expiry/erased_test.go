@@ -36,7 +36,7 @@ func TestErasedEntityDoesNotExpire(t *testing.T) {
 	}{{}, {snapshotEvery: 1}, {snapshotEvery: -1}, {durable: true}, {release8: true}} {
 		t.Run(fmt.Sprintf("%+v", tt), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				var store archive.Store = memory.New()
+				var store journal.Journal = memory.New()
 				profiles := persistence.NewType("profile", func(_, s string) string { return s })
 				if tt.durable {
 					profiles = persistence.NewState[string]("profile")

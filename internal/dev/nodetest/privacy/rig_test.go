@@ -22,24 +22,6 @@ import (
 
 const token = "0123456789abcdef0123456789abcdef"
 
-// logs collects the output of a node.
-type logs struct {
-	mu   sync.Mutex
-	text strings.Builder
-}
-
-func (l *logs) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.Write(p)
-}
-
-func (l *logs) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.String()
-}
-
 // start starts a node. It stops at the end of the test, or when stop is called.
 func start(t *testing.T, store journal.Journal, log *slog.Logger, entities ...sharding.Entity) (n *holdfast.Node, stop func()) {
 	t.Helper()

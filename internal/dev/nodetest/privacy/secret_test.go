@@ -24,6 +24,7 @@ import (
 
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/api"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/logtest"
 	"github.com/holdfast-go/holdfast/internal/record"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/persistence"
@@ -285,7 +286,7 @@ func TestSecretStaysConfinedAndIsErased(t *testing.T) {
 	if testing.Short() {
 		t.Skip("waits for the retries of a reaction in real time")
 	}
-	s, store, log := newService(), memory.New(), &logs{}
+	s, store, log := newService(), memory.New(), new(logtest.Buffer)
 	logger := slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	n, _ := start(t, store, logger, s.entities...)
 	m := api.New(n)

@@ -9,7 +9,6 @@ import (
 	"net/url"
 	"regexp"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -18,8 +17,10 @@ import (
 
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/holdfasttest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/logtest"
 	"github.com/holdfast-go/holdfast/observe"
 	"github.com/holdfast-go/holdfast/persistence"
+	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/archive"
 	"github.com/holdfast-go/holdfast/persistence/projection"
 	"github.com/holdfast-go/holdfast/schedule"
@@ -28,30 +29,12 @@ import (
 	"github.com/holdfast-go/holdfast/workflow"
 )
 
-// sharedText is a buffer that many goroutines can write.
-type sharedText struct {
-	mu   sync.Mutex
-	text strings.Builder
-}
-
-func (s *sharedText) Write(p []byte) (int, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.text.Write(p)
-}
-
-func (s *sharedText) String() string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.text.String()
-}
-
 // The token in the URL of a failed request reaches neither the log, nor spans, problems or the store.
 func TestTokenInURLOfFailedWork(t *testing.T) {
 	failure := func(kind string) error {
 		return &url.Error{Op: "Post", URL: "https://" + kind + ".test/hooks/SECRET?key=SECRET", Err: io.EOF}
 	}
-	var log sharedText
+	var log logtest.Buffer
 	logger := slog.New(slog.NewJSONHandler(&log, nil))
 
 	orders := persistence.NewType("order", func(n, _ int) int { return n + 1 })
@@ -102,7 +85,7 @@ func TestTokenInURLOfFailedWork(t *testing.T) {
 		time.Sleep(4 * time.Minute)
 
 		var stored, statuses strings.Builder
-		store, _ := c.Journal().(archive.Store)
+		store, _ := c.Journal().(journal.Journal)
 		if _, err := archive.Export(ctx, store, &stored, archive.Options{Force: true}); err != nil {
 			c.Fatal(err)
 		}

@@ -99,7 +99,7 @@ func Fill(t *testing.T, s journal.Journal, cluster string) {
 // if the two stores then differ, or if archive.Verify finds a problem in either. The source
 // must hold the data of a cluster that shut down gracefully, as [Fill] leaves it. The
 // target must be empty.
-func Copies(t *testing.T, from, to archive.Store, cluster string) {
+func Copies(t *testing.T, from, to journal.Journal, cluster string) {
 	t.Helper()
 	before, err := from.ReadClaim(t.Context(), cluster)
 	if err != nil {
@@ -115,7 +115,7 @@ func Copies(t *testing.T, from, to archive.Store, cluster string) {
 	}
 
 	var reports [2]archive.Report
-	for i, s := range []archive.Store{from, to} {
+	for i, s := range []journal.Journal{from, to} {
 		if reports[i], err = archive.Verify(t.Context(), s); err != nil {
 			t.Fatalf("Verify: %v", err)
 		}

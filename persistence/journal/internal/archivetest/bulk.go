@@ -9,12 +9,11 @@ import (
 
 	"github.com/holdfast-go/holdfast/internal/record/bulk"
 	"github.com/holdfast-go/holdfast/persistence/journal"
-	"github.com/holdfast-go/holdfast/persistence/journal/archive"
 )
 
 // checkBulk compares the bulk reads of a built-in store with its ordinary reads. A copy would hide their errors,
 // because it falls back to ordinary reads.
-func checkBulk(t *testing.T, s archive.Store) {
+func checkBulk(t *testing.T, s journal.Journal) {
 	t.Helper()
 	access := bulk.Of(s)
 	if access.Summarize == nil {

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/holdfast-go/holdfast/cluster/member"
+	"github.com/holdfast-go/holdfast/internal/protocol/table"
 	"github.com/holdfast-go/holdfast/internal/remote"
 	"github.com/holdfast-go/holdfast/sharding"
 )
@@ -110,7 +111,7 @@ func (l *Link) TableReset(t sharding.TableView) {
 }
 
 // TableChanged implements sharding.TableObserver.
-func (l *Link) TableChanged(d sharding.TableDelta) {
+func (l *Link) TableChanged(d table.Delta) {
 	if len(d.Members) > 0 {
 		l.updateMembers(d.Members)
 	}

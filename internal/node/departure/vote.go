@@ -1,4 +1,4 @@
-package holdfast
+package departure
 
 import (
 	"context"
@@ -59,9 +59,9 @@ func (w *voteWait) sumLaterTasks(plan leaving.Plan) time.Duration {
 }
 
 // planVote adds the task that hands over the vote. evacuated is closed when the node's shards have moved.
-func (n *Node) planVote(add func(phase, name string, run func(context.Context) error), evacuated <-chan struct{}) {
+func (d *Departure) planVote(add AddTask, evacuated <-chan struct{}) {
 	add(cs.BeforeServiceUnbind, "hand over the vote", func(ctx context.Context) error {
-		n.vote.fitDeadline(time.Until(leaving.PlanOf(ctx).Deadline)) // the program may run the CoordinatedShutdown directly
+		d.vote.fitDeadline(time.Until(leaving.PlanOf(ctx).Deadline)) // the program may run the CoordinatedShutdown directly
 
 		// The wait must finish well before the phase times out.
 		deadline, _ := ctx.Deadline()
@@ -74,40 +74,40 @@ func (n *Node) planVote(add func(phase, name string, run func(context.Context) e
 		case <-ctx.Done():
 		}
 
-		n.awaitVoteHandover(ctx)
+		d.awaitVoteHandover(ctx)
 		return nil
 	})
 }
 
 // isVoteNeeded reports whether the remaining members may need this node's vote, and the node has time to wait.
-func (n *Node) isVoteNeeded(ctx context.Context, waited time.Duration) bool {
-	if ctx.Err() != nil || n.vote.expired() || n.steps.expired() || n.cluster.Err() != nil || !n.othersRemain() {
+func (d *Departure) isVoteNeeded(ctx context.Context, waited time.Duration) bool {
+	if ctx.Err() != nil || d.vote.expired() || d.steps.expired() || d.Cluster.Err() != nil || !d.othersRemain() {
 		return false
 	}
 
 	// The leader removes a silent voter within LostAfter. Any other wait is for the store, which may not return in time,
 	// so it must not displace the program's tasks.
-	vote := n.cluster.CheckVote(ctx)
-	if vote.Silent && waited < n.cfg.Timing.LostAfter {
+	vote := d.Cluster.CheckVote(ctx)
+	if vote.Silent && waited < d.Timing.LostAfter {
 		return true
 	}
-	return vote.Decisive && !n.vote.shutdown.expiresWithin(n.vote.sumLaterTasks(leaving.PlanOf(ctx)))
+	return vote.Decisive && !d.vote.shutdown.expiresWithin(d.vote.sumLaterTasks(leaving.PlanOf(ctx)))
 }
 
 // awaitVoteHandover waits while the node's vote is needed.
-func (n *Node) awaitVoteHandover(ctx context.Context) {
+func (d *Departure) awaitVoteHandover(ctx context.Context) {
 	start := time.Now()
 	backoff := wait.Backoff{Min: voteTick / 10, Max: voteTick}
-	for n.isVoteNeeded(ctx, time.Since(start)) {
-		if time.Since(start) >= voteTick && n.vote.claimLog() {
-			n.cfg.Logger.InfoContext(ctx, "shutdown waits to hand over the vote, because another voter is silent or too few voters stay")
+	for d.isVoteNeeded(ctx, time.Since(start)) {
+		if time.Since(start) >= voteTick && d.vote.claimLog() {
+			d.Logger.InfoContext(ctx, "shutdown waits to hand over the vote, because another voter is silent or too few voters stay")
 		}
 
 		// The evacuation was skipped if the node had no session, but only a leaving member loses its vote.
-		if status, _ := n.cluster.Status(); status == member.Up && n.cluster.SessionValid() {
-			n.vote.leftLate.Store(true)
-			attempt, stop := context.WithTimeout(ctx, n.cfg.Timing.Renew)
-			_ = n.cluster.Leave(attempt) // the next iteration retries
+		if status, _ := d.Cluster.Status(); status == member.Up && d.Cluster.SessionValid() {
+			d.vote.leftLate.Store(true)
+			attempt, stop := context.WithTimeout(ctx, d.Timing.Renew)
+			_ = d.Cluster.Leave(attempt) // the next iteration retries
 			stop()
 		}
 

@@ -1,4 +1,4 @@
-package holdfast
+package departure
 
 import (
 	"context"
@@ -32,9 +32,6 @@ const (
 
 // stepWait is the state of a shutdown's wait for steps.
 type stepWait struct {
-	// unknownGrace is set if the platform may kill the process before the shutdown's deadline.
-	unknownGrace bool
-
 	mu sync.Mutex
 	// until is when the wait ends early. It is zero if only the phases limit it.
 	until time.Time
@@ -71,8 +68,8 @@ func (w *stepWait) claimLog() bool {
 }
 
 // planSteps adds the tasks that wait for steps. evacuated is closed when the node's shards have moved.
-func (n *Node) planSteps(add func(phase, name string, run func(context.Context) error), evacuated <-chan struct{}) {
-	if len(n.entities.handedOver) == 0 {
+func (d *Departure) planSteps(add AddTask, evacuated <-chan struct{}) {
+	if len(d.HandedOver) == 0 {
 		return
 	}
 	add(cs.BeforeServiceUnbind, "finish steps", func(ctx context.Context) error {
@@ -80,35 +77,35 @@ func (n *Node) planSteps(add func(phase, name string, run func(context.Context) 
 		case <-evacuated:
 		case <-ctx.Done():
 		}
-		return n.awaitSteps(ctx)
+		return d.awaitSteps(ctx)
 	})
 	for _, phase := range []string{cs.ServiceUnbind, cs.ServiceRequestsDone, cs.ServiceStop} {
-		add(phase, "finish steps", n.awaitSteps)
+		add(phase, "finish steps", d.awaitSteps)
 	}
 
 	add(cs.BeforeClusterShutdown, "interrupt steps", func(ctx context.Context) error {
-		n.interruptSteps(ctx)
-		if !n.othersRemain() {
+		d.interruptSteps(ctx)
+		if !d.othersRemain() {
 			var cancel context.CancelFunc
 			ctx, cancel = context.WithTimeout(ctx, lastDelivery)
 			defer cancel()
 		}
-		for n.entities.handedOver.Len() > 0 && n.Err() == nil && wait.Sleep(ctx, stepsTick) { //nolint:revive // until their checkpoints are delivered
+		for d.HandedOver.Len() > 0 && d.Err() == nil && wait.Sleep(ctx, stepsTick) { //nolint:revive // until their checkpoints are delivered
 		}
 		return nil
 	})
 }
 
 // awaitSteps waits for the steps that have outlived their shard. It is not an error if ctx is done first.
-func (n *Node) awaitSteps(ctx context.Context) error {
-	for n.entities.handedOver.Len() > 0 && ctx.Err() == nil {
-		if n.Err() != nil || !n.othersRemain() || n.steps.expired() {
-			n.interruptSteps(ctx)
+func (d *Departure) awaitSteps(ctx context.Context) error {
+	for d.HandedOver.Len() > 0 && ctx.Err() == nil {
+		if d.Err() != nil || !d.othersRemain() || d.steps.expired() {
+			d.interruptSteps(ctx)
 			break
 		}
-		if n.steps.claimLog() {
-			names, total := n.stepNames()
-			n.cfg.Logger.InfoContext(ctx, "shutdown waits for steps of workflows", slog.Int("count", total), slog.String("steps", names))
+		if d.steps.claimLog() {
+			names, total := d.stepNames()
+			d.Logger.InfoContext(ctx, "shutdown waits for steps of workflows", slog.Int("count", total), slog.String("steps", names))
 		}
 		wait.Sleep(ctx, stepsTick)
 	}
@@ -116,16 +113,16 @@ func (n *Node) awaitSteps(ctx context.Context) error {
 }
 
 // interruptSteps cancels the steps that have not finished. Their workflows start new attempts.
-func (n *Node) interruptSteps(ctx context.Context) {
-	names, total := n.stepNames()
-	if n.entities.handedOver.Interrupt() && total > 0 {
-		n.cfg.Logger.WarnContext(ctx, "shutdown interrupts steps of workflows", slog.Int("count", total), slog.String("steps", names))
+func (d *Departure) interruptSteps(ctx context.Context) {
+	names, total := d.stepNames()
+	if d.HandedOver.Interrupt() && total > 0 {
+		d.Logger.WarnContext(ctx, "shutdown interrupts steps of workflows", slog.Int("count", total), slog.String("steps", names))
 	}
 }
 
 // stepNames describes the oldest steps that have outlived their shard, and returns the number of all.
-func (n *Node) stepNames() (names string, total int) {
-	steps, total := n.entities.handedOver.Oldest(stepsLogged)
+func (d *Departure) stepNames() (names string, total int) {
+	steps, total := d.HandedOver.Oldest(stepsLogged)
 	list := make([]string, len(steps))
 	for i, s := range steps {
 		list[i] = fmt.Sprintf("%v for %v", s, time.Since(s.Started).Round(time.Second))
@@ -134,8 +131,8 @@ func (n *Node) stepNames() (names string, total int) {
 }
 
 // othersRemain reports whether some member is not leaving, and could receive the result of a step.
-func (n *Node) othersRemain() bool {
-	members := n.View().Members
+func (d *Departure) othersRemain() bool {
+	members := d.Cluster.View().Members
 	return len(members) == 0 || // between two generations
 		slices.ContainsFunc(members, func(m member.Member) bool { return m.Status == member.Up || m.Status == member.Joining })
 }

@@ -1,4 +1,4 @@
-package holdfast
+package departure
 
 import (
 	"context"
@@ -19,9 +19,9 @@ type outboxHolder interface {
 }
 
 // planOutboxes adds the task that waits for such messages. evacuated is closed when the node's shards have moved.
-func (n *Node) planOutboxes(add func(phase, name string, run func(context.Context) error), evacuated <-chan struct{}) {
+func (d *Departure) planOutboxes(add AddTask, evacuated <-chan struct{}) {
 	var holders []outboxHolder
-	for _, t := range n.entities.given {
+	for _, t := range d.Entities {
 		if h, ok := t.(outboxHolder); ok {
 			holders = append(holders, h)
 		}
@@ -33,7 +33,7 @@ func (n *Node) planOutboxes(add func(phase, name string, run func(context.Contex
 
 	unsent := func() (sum int) {
 		for _, h := range holders {
-			sum += h.Unsent(n.regions)
+			sum += h.Unsent(d.Regions)
 		}
 		return sum
 	}
@@ -52,8 +52,8 @@ func (n *Node) planOutboxes(add func(phase, name string, run func(context.Contex
 		}
 
 		for unsent() > 0 {
-			if n.Err() != nil || !n.othersRemain() || n.steps.expired() || !wait.Sleep(ctx, stepsTick) {
-				n.cfg.Logger.WarnContext(ctx, "shutdown continues, so messages between actors may be lost", slog.Int("unsent", unsent()))
+			if d.Err() != nil || !d.othersRemain() || d.steps.expired() || !wait.Sleep(ctx, stepsTick) {
+				d.Logger.WarnContext(ctx, "shutdown continues, so messages between actors may be lost", slog.Int("unsent", unsent()))
 				break
 			}
 		}
@@ -66,32 +66,33 @@ func (n *Node) planOutboxes(add func(phase, name string, run func(context.Contex
 const tellsStalled = sharding.DefaultDrainTimeout + sharding.DefaultStopTimeout + time.Second
 
 // planTells adds the tasks that wait for the node's tells. The second one covers tells from the last requests.
-func (n *Node) planTells(add func(phase, name string, run func(context.Context) error), evacuated <-chan struct{}) {
+func (d *Departure) planTells(add AddTask, evacuated <-chan struct{}) {
 	add(cs.BeforeServiceUnbind, "finish tells", func(ctx context.Context) error {
 		select {
 		case <-evacuated:
-			n.awaitTells(ctx)
+			d.awaitTells(ctx)
 		case <-ctx.Done():
 		}
 		return nil
 	})
 	add(cs.BeforeClusterShutdown, "finish tells", func(ctx context.Context) error {
-		if left := n.awaitTells(ctx); left > 0 && n.othersRemain() {
-			n.cfg.Logger.WarnContext(ctx, "shutdown continues, so unfinished tells are lost if their shard moves", slog.Int("tells", left))
+		if left := d.awaitTells(ctx); left > 0 && d.othersRemain() {
+			d.Logger.WarnContext(ctx, "shutdown continues, so unfinished tells are lost if their shard moves", slog.Int("tells", left))
 		}
 		return nil
 	})
 }
 
 // awaitTells waits for the tells that the node has accepted so far, and returns how many have not finished.
-func (n *Node) awaitTells(ctx context.Context) int {
+func (d *Departure) awaitTells(ctx context.Context) int {
 	ctx, cancel := withinPhase(ctx)
 	defer cancel()
-	count := n.regions.UnfinishedTells()
+	count := d.Regions.UnfinishedTells()
 	left, progress := count(), time.Now()
 
 	// Wait only while tells keep finishing, the node is healthy, another node could take their shards, and time is left.
-	for left > 0 && time.Since(progress) < tellsStalled && n.Err() == nil && n.othersRemain() && !n.steps.expired() && wait.Sleep(ctx, stepsTick) {
+	for left > 0 && time.Since(progress) < tellsStalled && d.Err() == nil && d.othersRemain() && !d.steps.expired() &&
+		wait.Sleep(ctx, stepsTick) {
 		if current := count(); current < left {
 			left, progress = current, time.Now()
 		}
@@ -100,10 +101,10 @@ func (n *Node) awaitTells(ctx context.Context) int {
 }
 
 // stopSlowDaemons stops the daemons that need more time than a move allows, before the node starts to leave.
-func (n *Node) stopSlowDaemons(ctx context.Context) {
+func (d *Departure) stopSlowDaemons(ctx context.Context) {
 	running := func() bool {
-		cordoned := n.cluster.Cordon() != placement.Open
-		return n.Err() == nil && n.regions.StopSlowTypes(cordoned) > 0 && !n.steps.expired()
+		cordoned := d.Cluster.Cordon() != placement.Open
+		return d.Err() == nil && d.Regions.StopSlowTypes(cordoned) > 0 && !d.steps.expired()
 	}
 	if !running() {
 		return
@@ -115,7 +116,7 @@ func (n *Node) stopSlowDaemons(ctx context.Context) {
 	defer cordoning.Wait()
 	defer cancel()
 
-	cordoning.Go(func() { n.cordonSelf(ctx) })
+	cordoning.Go(func() { d.cordonSelf(ctx) })
 
 	for running() {
 		if !wait.Sleep(ctx, stepsTick) {
@@ -126,9 +127,9 @@ func (n *Node) stopSlowDaemons(ctx context.Context) {
 
 // cordonSelf asks the leader to assign no more shards to this node. It retries until ctx is done, because the leader
 // may be changing, or the only successor may still be joining.
-func (n *Node) cordonSelf(ctx context.Context) {
-	for n.cluster.Cordon() == placement.Open {
-		_, err := n.cluster.Order(ctx, cluster.Order{Kind: cluster.CordonNode, Node: n.Self().ID})
+func (d *Departure) cordonSelf(ctx context.Context) {
+	for d.Cluster.Cordon() == placement.Open {
+		_, err := d.Cluster.Order(ctx, cluster.Order{Kind: cluster.CordonNode, Node: d.Cluster.Self().ID})
 		if err == nil || !wait.Sleep(ctx, time.Second) {
 			return
 		}

@@ -1,6 +1,7 @@
 package nodetest_test
 
 import (
+	"crypto/tls"
 	"fmt"
 	"log/slog"
 	"strings"
@@ -13,7 +14,8 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal/memory"
 )
 
-// If only one side has a store, the error of the joining node has the remedy.
+// If only one side has a store, the error of the joining node has the remedy. With mutual TLS, the handshake does not
+// reject the node first, although only one side has a secret.
 func TestJoinWithStoreOnOneSide(t *testing.T) {
 	for want, stores := range map[string][2]journal.Journal{
 		"the cluster has a store and this node has none": {memory.New(), nil},
@@ -27,8 +29,9 @@ func TestJoinWithStoreOnOneSide(t *testing.T) {
 			}
 			cfg := holdfast.Config{
 				Cluster: "shop", Host: "127.0.0.1", ClusterPort: -1, ManagementPort: port, Discovery: seed, Journal: stores[0],
-				Secrets: []string{strings.Repeat("0123456789abcdef", 2)}, Logger: slog.New(slog.DiscardHandler),
+				Logger: slog.New(slog.DiscardHandler),
 			}
+			cfg.TLS.Server, cfg.TLS.Client = &tls.Config{ClientAuth: tls.RequireAndVerifyClientCert}, new(tls.Config)
 			cfg.Bootstrap.RequiredContactPoints = 1
 			first, err := holdfast.Start(l.On(t.Context()), cfg)
 			if err != nil {

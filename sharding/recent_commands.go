@@ -2,6 +2,8 @@ package sharding
 
 import (
 	"errors"
+	"maps"
+	"sync"
 	"time"
 )
 
@@ -22,6 +24,8 @@ var errReplyForgotten = errors.New("the command has run, but the entity has not 
 
 // recentCommands has the outcomes of the last commands with an id.
 type recentCommands struct {
+	// mu protects outcomes, older, forgotten and expiring from expire. Only the entity uses the other fields.
+	mu       sync.Mutex
 	outcomes map[string]outcome
 	// order is a ring with the latest IDs, which move with the state.
 	order [128]string
@@ -30,6 +34,8 @@ type recentCommands struct {
 	older []string
 	// forgotten is when the newest of the forgotten commands has run.
 	forgotten time.Time
+	// expiring is set while a timer will call expire.
+	expiring bool
 }
 
 type outcome struct {
@@ -43,7 +49,16 @@ type outcome struct {
 	added time.Time
 }
 
+func (m *recentCommands) find(id string) (outcome, bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	o, ok := m.outcomes[id]
+	return o, ok
+}
+
 func (m *recentCommands) add(id string, o outcome) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	o.added = time.Now()
 	if m.isFull() {
 		m.retire(m.order[m.next], o.added)
@@ -56,7 +71,7 @@ func (m *recentCommands) add(id string, o outcome) {
 // isFull reports whether order has no free entry. m may be nil.
 func (m *recentCommands) isFull() bool { return m != nil && m.order[m.next] != "" }
 
-// retire moves an ID to older, and forgets the IDs that are too old or do not fit.
+// retire moves an ID to older.
 func (m *recentCommands) retire(id string, now time.Time) {
 	if o := m.outcomes[id]; o.err == nil {
 		if _, _, small := o.method.replies.Copy(customCodec(o.method.codec), o.reply, maxOlderReply); !small {
@@ -64,14 +79,35 @@ func (m *recentCommands) retire(id string, now time.Time) {
 			m.outcomes[id] = o
 		}
 	}
+	m.older = append(m.older, id)
+	m.trim(now)
+}
 
-	for m.older = append(m.older, id); len(m.older) > 0; m.older = m.older[1:] {
+// expire forgets the older IDs of an entity that may receive no further commands.
+func (m *recentCommands) expire() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.expiring = false
+	m.trim(time.Now())
+	if len(m.older) == 0 {
+		m.older, m.outcomes = nil, maps.Collect(maps.All(m.outcomes)) // a map does not shrink
+	}
+}
+
+// trim forgets the older IDs that are too old or do not fit, and schedules the expiry of the others.
+func (m *recentCommands) trim(now time.Time) {
+	for ; len(m.older) > 0; m.older = m.older[1:] {
 		added := m.outcomes[m.older[0]].added
 		if now.Sub(added) < olderFor && len(m.older) <= maxOlder {
 			break
 		}
 		m.forgotten = added
 		delete(m.outcomes, m.older[0])
+	}
+
+	if len(m.older) > 0 && !m.expiring {
+		m.expiring = true
+		time.AfterFunc(olderFor, m.expire)
 	}
 }
 
@@ -80,6 +116,8 @@ func (p *plain[S]) mayHaveForgotten(c *Call) bool {
 	if c.firstSent.IsZero() || c.Method.ReadOnly {
 		return false
 	}
+	p.recent.mu.Lock()
+	defer p.recent.mu.Unlock()
 	earliest := c.firstSent.Add(-transitSlack)
 	return !earliest.After(p.recent.forgotten) || earliest.UnixNano() <= p.inherited
 }

@@ -1,10 +1,16 @@
 package persistence
 
 import (
+	"encoding/json"
+	"errors"
+	"math"
+	"reflect"
 	"strconv"
 	"testing"
+	"time"
 
 	"github.com/holdfast-go/holdfast/persistence/journal"
+	"github.com/holdfast-go/holdfast/sharding"
 )
 
 // Entities share the array of appends, except with a retry of the same message, and with the last entity.
@@ -28,5 +34,37 @@ func TestAppendsAreSharedOnce(t *testing.T) {
 	}
 	if second.Appends[1].Expected != 2 || retry.Appends[1].Expected != 20 {
 		t.Errorf("got %d and %d, want each run's own append", second.Appends[1].Expected, retry.Appends[1].Expected)
+	}
+}
+
+// Release 15 nodes: they encode and decode the messages with encoding/json.
+func TestMessagesMatchEncodingJSON(t *testing.T) {
+	name := entityName{"account", "<ä>"}
+	command := &journal.Command{ID: "c", Hash: [16]byte{1}, Reply: []byte{}}
+	request := transaction{
+		Steps: []step{{entityName: name, Method: "pay", Request: []byte("1"), Index: 1}, {Request: []byte{}}}, Recorder: name,
+		Receipt: receipt{Replies: [][]byte{nil, {}, {1}}, Parts: []receiptPart{{entityName: name, Count: 1}}},
+		Appends: []journal.Append{
+			{Events: []journal.Event{{Payload: []byte("2")}, {}}, Command: command, Time: time.Unix(1, 2).UTC()},
+			{Alias: &journal.Command{}, Snapshot: &journal.Snapshot{}, Expected: math.MaxUint64},
+		},
+		Rejection: &sharding.Refusal{},
+	}
+	reply := verdict{Committed: &receipt{}, Recorded: command, Fenced: &journal.FencedError{}, Conflict: &journal.ConflictError{}}
+	checkMessage(t, request, joinMethod.EncodeRequest, joinMethod.DecodeRequest)
+	checkMessage(t, reply, joinMethod.EncodeReply, joinMethod.DecodeReply)
+}
+
+func checkMessage[T any](t *testing.T, want T, encode func(any) ([]byte, error), decode func([]byte) (any, error)) {
+	t.Helper()
+	var received T
+	text, err := encode(want)
+	if err = errors.Join(err, json.Unmarshal(text, &received)); err != nil || !reflect.DeepEqual(received, want) {
+		t.Errorf("encoding/json has decoded %s as %+v, %v; want %+v", text, received, err, want)
+	}
+
+	text, _ = json.Marshal(want)
+	if got, err := decode(text); err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("got %+v, %v for %s, want %+v", got, err, text, want)
 	}
 }

@@ -43,7 +43,7 @@ func follow(w *world, clients, keys int, connect client) {
 		api.Socket(m, "GET /socket/{id}", api.SocketConfig[struct{}, struct{}, map[string]bool]{Send: send})
 		return m
 	}
-	node := w.start(holdfast.Config{Entities: []sharding.Entity{t}, HTTP: &holdfast.HTTP{Addr: "127.0.0.1:0", Handler: routes}})
+	node := w.startCluster(holdfast.Config{Entities: []sharding.Entity{t}, HTTP: &holdfast.HTTP{Addr: "127.0.0.1:0", Handler: routes}})
 
 	var all []func() ([]byte, error)
 	add := func(n int) {

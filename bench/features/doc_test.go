@@ -3,6 +3,7 @@
 // than 15 times:
 //
 //	go test -v -timeout 30m ./bench/features -measure
+//	go test -v -timeout 30m ./bench/features -measure -nodes 3 -percent 70
 //
 // Select features with a pattern such as -run Growth/workflow. The benchmark is written as a test, because holdfasttest needs
 // a *testing.T. It starts its own PostgreSQL server. DynamoDB is included if HOLDFAST_DYNAMODB_ENDPOINT is the URL of an emulator.

@@ -22,7 +22,11 @@ import (
 	"github.com/holdfast-go/holdfast/internal/dev/testutil/pgtest"
 )
 
-var enabled = flag.Bool("measure", false, "run the benchmark, which takes several minutes")
+var (
+	enabled = flag.Bool("measure", false, "run the benchmark, which takes several minutes")
+	nodes   = flag.Int("nodes", 1, "number of nodes, for the features that do not need a certain number")
+	percent = flag.Int("percent", 100, "scale the usual sizes; some features do not allow more than 100")
+)
 
 // maxGrowth is the limit for ten times the size.
 const maxGrowth = 15
@@ -57,6 +61,7 @@ func TestGrowth(t *testing.T) {
 
 	table := "| Feature | Usual size | Processor time, ms | Ratio | Allocated MB | Ratio |\n|---|---|---|---|---|---|\n"
 	for _, f := range slices.Concat(toolFeatures(), nodeFeatures(), workflowFeatures(), clientFeatures(), testFeatures()) {
+		f.usual = max(f.usual**percent/100, 1)
 		t.Run(f.name, func(t *testing.T) {
 			// Other work on the machine disturbs a measurement, so one that fails is repeated.
 			var small, large cost

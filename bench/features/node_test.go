@@ -54,7 +54,7 @@ func project(w *world, n int, create func(b bank, handled *atomic.Int64) shardin
 	b := newBank()
 	node := w.host(b)
 	b.fill(w, node, n/5, 5)
-	w.stop(node)
+	w.stopCluster()
 
 	var handled atomic.Int64
 	added := create(b, &handled)
@@ -133,6 +133,7 @@ func transact(w *world, n int) {
 	for i := range n {
 		steps = append(steps, b.post.On(strconv.Itoa(i), 1, nil))
 	}
+	b.fill(w, node, n, 1)
 	w.measure(func() {
 		for range 50 {
 			w.check(persistence.Transact(w.Context(), node, steps...))
@@ -168,7 +169,7 @@ func updateState(w *world, n int) {
 
 func publish(w *world, n int) {
 	const messages = 100
-	topic, nodes := pubsub.NewTopic[int]("news"), []*holdfast.Node{w.host(), w.host()}
+	topic, nodes := pubsub.NewTopic[int]("news"), []*holdfast.Node{w.start(holdfast.Config{}), w.start(holdfast.Config{})}
 	var all []*pubsub.Subscription[int]
 	for i := range n {
 		s, err := topic.Subscribe(nodes[i%2].PubSub(), pubsub.Options{Buffer: 2 * messages})
@@ -228,11 +229,12 @@ func callRemotely(w *world, n int, grpc bool) {
 
 func transfer(w *world, n int) {
 	t, add := newCounters(new(atomic.Int64))
-	first := w.host(t)
+	cfg := holdfast.Config{Entities: []sharding.Entity{t}}
+	first := w.start(cfg)
 	w.each(n, func(ctx context.Context, id string) error { return errOf(add.Ask(ctx, first, id, 1)) })
 	w.measure(func() {
-		second := w.host(t)
-		w.stop(first)
+		second := w.start(cfg)
+		w.check(first.Shutdown(w.Context()))
 		if sum, err := add.Ask(w.Context(), second, "0", 1); sum != 2 {
 			w.Errorf("got %d, %v, want the transferred state", sum, err)
 		}

@@ -20,7 +20,10 @@ func toolFeatures() []feature {
 		}},
 		{"start a node", 1000, func(w *world, n int) {
 			w.store = w.accounts(onPostgres, n)
-			w.measure(func() { w.stop(w.host(newBank())) })
+			w.measure(func() {
+				w.host(newBank())
+				w.stopCluster()
+			})
 		}},
 		{"entity list --all", 1000, func(w *world, n int) { listEntities(w, n, "--all") }},
 		{"entity list --since", 1000, func(w *world, n int) { listEntities(w, n, "--since=1h") }},

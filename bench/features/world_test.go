@@ -5,6 +5,7 @@ package features
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -18,8 +19,10 @@ import (
 
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/app"
+	"github.com/holdfast-go/holdfast/bootstrap"
 	"github.com/holdfast-go/holdfast/bootstrap/discovery/static"
 	"github.com/holdfast-go/holdfast/internal/dev/testutil/pgtest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/porttest"
 	"github.com/holdfast-go/holdfast/internal/wait"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/journal/open"
@@ -45,6 +48,7 @@ type world struct {
 	*shared
 
 	cost       cost
+	cluster    []*holdfast.Node
 	store      string // the URL for the next node; defaults to an empty store
 	management string // the address of the first node
 }
@@ -84,8 +88,8 @@ func (w *world) runProgram(args ...string) {
 	}
 }
 
-// start starts a node, which joins the first one if there is any.
-func (w *world) start(cfg holdfast.Config) *holdfast.Node {
+// configure completes the configuration of a node, and opens its store.
+func (w *world) configure(cfg holdfast.Config) holdfast.Config {
 	if w.store == "" {
 		w.store = w.emptyStore(onPostgres)
 	}
@@ -95,6 +99,13 @@ func (w *world) start(cfg holdfast.Config) *holdfast.Node {
 
 	cfg.Cluster, cfg.Journal, cfg.Logger, cfg.DrainIdle = "features", store, slog.New(slog.DiscardHandler), time.Millisecond
 	cfg.Host, cfg.ClusterPort, cfg.ManagementPort, cfg.Management.Tokens = "127.0.0.1", -1, -1, []string{token}
+	return cfg
+}
+
+// start starts a node, which joins the first one if there is any.
+func (w *world) start(cfg holdfast.Config) *holdfast.Node {
+	cfg = w.configure(cfg)
+	var err error
 	if w.management != "" {
 		cfg.Bootstrap.JoinOnly = true
 		cfg.Discovery, err = static.Parse(w.management)
@@ -102,7 +113,7 @@ func (w *world) start(cfg holdfast.Config) *holdfast.Node {
 	}
 	node, err := holdfast.Start(w.Context(), cfg)
 	w.check(err)
-	w.Cleanup(func() { w.stop(node) })
+	w.Cleanup(func() { w.check(node.Shutdown(context.Background())) })
 
 	if w.management == "" {
 		w.management = node.ManagementAddr()
@@ -110,15 +121,52 @@ func (w *world) start(cfg holdfast.Config) *holdfast.Node {
 	return node
 }
 
-func (w *world) host(entities ...sharding.Entity) *holdfast.Node {
-	return w.start(holdfast.Config{Entities: entities})
+// startCluster starts as many nodes as the flag -nodes selects, and returns the first. They start together, so that no shard
+// moves during a measurement.
+func (w *world) startCluster(cfg holdfast.Config) *holdfast.Node {
+	ports := porttest.Ports(w, *nodes)
+	var targets []string
+	for _, port := range ports {
+		targets = append(targets, fmt.Sprint("127.0.0.1:", port))
+	}
+	discovery, err := static.Parse(targets...)
+	w.check(err)
+
+	all, errs := make([]*holdfast.Node, len(ports)), make([]error, len(ports))
+	var starting sync.WaitGroup
+	for i, port := range ports {
+		own := w.configure(cfg)
+		own.ManagementPort, own.Discovery = port, discovery
+		own.Bootstrap = bootstrap.Settings{RequiredContactPoints: len(ports), StableMargin: 100 * time.Millisecond}
+		starting.Go(func() { all[i], errs[i] = holdfast.Start(w.Context(), own) })
+	}
+	starting.Wait()
+
+	w.cluster, w.management = all, targets[0]
+	w.Cleanup(w.stopCluster)
+	w.check(errors.Join(errs...))
+	return all[0]
 }
 
-func (w *world) stop(node *holdfast.Node) {
-	w.check(node.Shutdown(context.Background()))
-	if w.management == node.ManagementAddr() {
-		w.management = ""
+func (w *world) host(entities ...sharding.Entity) *holdfast.Node {
+	return w.startCluster(holdfast.Config{Entities: entities})
+}
+
+// stopCluster stops the nodes of startCluster.
+func (w *world) stopCluster() {
+	var stopping sync.WaitGroup
+	for _, node := range w.cluster {
+		stopping.Go(func() {
+			if node == nil {
+				return
+			}
+			if err := node.Shutdown(context.Background()); err != nil {
+				w.Error(err)
+			}
+		})
 	}
+	stopping.Wait()
+	w.cluster, w.management = nil, ""
 }
 
 // each calls f concurrently with the IDs from 0 to n-1.
@@ -191,7 +239,7 @@ func (w *world) accounts(kind string, n int) string {
 		w.store = w.emptyStore(kind)
 		node := w.host(b)
 		b.fill(w, node, n, events)
-		w.stop(node)
+		w.stopCluster()
 		w.filled[key], w.store = w.store, ""
 	}
 	return w.filled[key]

@@ -54,7 +54,7 @@ type Options struct {
 	// Query lists the JSON names of the fields that a POST, PUT or PATCH takes from the query
 	// instead of the body. The name "*" selects all fields that a query can hold.
 	Query []string
-	// IgnoreUnknownFields makes a route ignore the fields of a body, a query or a socket's message that its
+	// IgnoreUnknownFields discards the fields of a body, a query or a socket's message that the route's
 	// request type does not have, at any depth. All other checks still apply. Protobuf's opaque messages also
 	// ignore unknown names of enum values. A GET ignores unknown query parameters even without this option.
 	IgnoreUnknownFields bool

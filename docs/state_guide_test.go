@@ -57,6 +57,10 @@ func newCartList(view *projection.SQL) sharding.Entity {
 			_, err := tx.ExecContext(ctx, set, e.Entity, len(e.Event.Items))
 			return err
 		},
+		Reset: func(ctx context.Context, tx *sql.Tx) error {
+			_, err := tx.ExecContext(ctx, `DELETE FROM carts`)
+			return err
+		},
 	})
 }
 

@@ -10,17 +10,20 @@ pages = ["README.md"]
 groups = {"Start": pages}
 
 for line in (docs / "README.md").read_text(encoding="utf-8").splitlines():
-    if title := re.fullmatch(r"\| (.+) \| \||## (.+)", line):
-        pages = groups.setdefault(title[1] or title[2], [])
+    if title := re.fullmatch(r"## (.+)", line):
+        pages = groups.setdefault(title[1], [])
     for page in re.findall(r"\]\(([^)#]+)", line):
         if page in unlisted:
             unlisted.remove(page)
             pages.append(page)
 
-# The decision records have their own index, and form a submenu of the last group.
-if missing := sorted(page for page in unlisted if not page.startswith("adr/")):
+# The folders for maintainers have their own indexes, and form submenus of the last group.
+folders = {"internals/": "Internals", "adr/": "Decision records"}
+if missing := sorted(page for page in unlisted if not page.startswith(tuple(folders))):
     sys.exit(f"docs/README.md must link to {', '.join(missing)}")
-pages.remove("adr/README.md")
-pages.append({"Decision records": ["adr/README.md", *sorted(unlisted)]})
+for folder, title in folders.items():
+    index = folder + "README.md"
+    pages.remove(index)
+    pages.append({title: [index, *sorted(page for page in unlisted if page.startswith(folder))]})
 
 print(json.dumps([{title: group} for title, group in groups.items()], separators=(", ", " = "))[1:-1])

@@ -162,7 +162,7 @@ func checkCost(t *testing.T, row string, millions units, limit float64) {
 		t.Errorf("%s: got $%.2f, want less than $%v", row, dollars, limit)
 	}
 	for column, got := range []float64{millions.write, millions.read, dollars} {
-		want := quoted(t, costPage, fmt.Sprintf(`\| %s \|(?:[^|]*\|){%d} \$?([\d.]+) `, row, column))
+		want := quoted(t, "../../../docs/how-to/stores.md", fmt.Sprintf(`\| %s \|(?:[^|]*\|){%d} \$?([\d.]+) `, row, column))
 		if math.Abs(got-want) > 0.07*want {
 			t.Errorf("%s: got %.4g, but the manual has %v", row, got, want)
 		}

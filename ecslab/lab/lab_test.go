@@ -24,6 +24,7 @@ import (
 	"github.com/holdfast-go/holdfast/internal/dev/chaos"
 	"github.com/holdfast-go/holdfast/internal/dev/chaos/check"
 	"github.com/holdfast-go/holdfast/internal/dev/chaos/load"
+	"github.com/holdfast-go/holdfast/internal/dev/lab/api"
 	"github.com/holdfast-go/holdfast/internal/dev/lab/management"
 	"github.com/holdfast-go/holdfast/internal/dev/testutil/buildtest"
 	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
@@ -96,7 +97,8 @@ func setUp(t *testing.T) *Lab {
 func TestBankFormsAndServes(t *testing.T) {
 	l := setUp(t)
 	waittest.Nil(t, "the service", func() error { return l.Settled(t.Context()) })
-	tasks := backend{l}.Snapshot(0).Tasks
+	// The lab is shared, so it also has the tasks that earlier tests have stopped.
+	tasks := slices.DeleteFunc(backend{l}.Snapshot(0).Tasks, func(v api.Task) bool { return v.LastStatus == "STOPPED" })
 	zones, nodes := map[string]bool{}, []string{}
 	for _, v := range tasks {
 		zones[v.Zone] = true

@@ -93,10 +93,7 @@ func TestOpenFailsAfterKeyErasure(t *testing.T) {
 	}
 
 	var export bytes.Buffer
-	store, ok := kit.Journal().(journal.Journal)
-	if !ok {
-		t.Fatal("the store of the kit cannot be exported")
-	}
+	store := kit.Journal()
 	if f := must[archive.Footer](t)(archive.Export(ctx, store, &export, archive.Options{Force: true})); f.Events < 3 {
 		t.Errorf("exported %+v, want all events", f)
 	}

@@ -37,7 +37,7 @@ func (f *stalling) Append(ctx context.Context, batch []journal.Append) []journal
 // a week, or for longer than the store keeps the record.
 func TestWeekBetweenCallAndReply(t *testing.T) {
 	slowtest.Skip(t)
-	for _, days := range []time.Duration{7, 30} {
+	for _, days := range []int64{7, 30} {
 		bubble(t, func(t *testing.T) {
 			transfers := newType("transfer", move)
 			broken := &stalling{Journal: memory.New()}
@@ -60,7 +60,7 @@ func TestWeekBetweenCallAndReply(t *testing.T) {
 			mustStart(within(t, time.Minute), t, transfers, w.client, "x", transfer{"a", "b", 100})
 			time.Sleep(time.Second)
 			wantBalance(t, w.client, "a", 900)
-			ahead.Store(int64(days * 24 * time.Hour))
+			ahead.Store(days * int64(24*time.Hour))
 			start()
 			broken.up.Store(true)
 			time.Sleep(5 * time.Minute) // reminders are looked for once a minute

@@ -12,12 +12,12 @@ import (
 	"github.com/holdfast-go/holdfast/internal/dev/testutil/browsertest"
 )
 
-// remit transfers 5 from account 42, which first receives that amount.
-func (d *devRun) remit(t *testing.T, tenant, id, to string) {
+// remit runs the transfer r1 from account 42, which first receives the amount.
+func (d *devRun) remit(t *testing.T, tenant, to string) {
 	t.Helper()
 	for _, r := range []struct{ method, path, body string }{
 		{http.MethodPost, "/accounts/42/deposit", `{"amount":5}`},
-		{http.MethodPut, "/remittance/" + id, fmt.Sprintf(`{"sourceAccountNo":"42","destinationAccountNo":%q,"amount":5}`, to)},
+		{http.MethodPut, "/remittance/r1", fmt.Sprintf(`{"sourceAccountNo":"42","destinationAccountNo":%q,"amount":5}`, to)},
 	} {
 		url := fmt.Sprintf("http://127.0.0.1:%d%s", d.Base, r.path)
 		req, err := http.NewRequestWithContext(t.Context(), r.method, url, strings.NewReader(r.body))
@@ -27,7 +27,7 @@ func (d *devRun) remit(t *testing.T, tenant, id, to string) {
 		req.Header.Set("X-Tenant-Id", tenant)
 		req.Header.Set("Content-Type", "application/json")
 		if r.method == http.MethodPost {
-			req.Header.Set("Idempotency-Key", "for-"+id)
+			req.Header.Set("Idempotency-Key", "for-r1")
 		}
 		resp, err := http.DefaultClient.Do(req)
 		if err != nil {
@@ -42,8 +42,8 @@ func (d *devRun) remit(t *testing.T, tenant, id, to string) {
 
 func TestPageShowsTransfers(t *testing.T) {
 	d := startDev(t, "node", 1, t.TempDir()+"/data")
-	d.remit(t, "tenant-a", "r1", "anna")
-	d.remit(t, "tenant-b", "r1", "ben")
+	d.remit(t, "tenant-a", "anna")
+	d.remit(t, "tenant-b", "ben")
 	tab := browsertest.Start(t).Tab(t)
 	tab.Allow(`: 400`) // the rejection
 	tab.Open(fmt.Sprintf("http://127.0.0.1:%d/", d.Base))
@@ -109,8 +109,8 @@ func TestPageContinuesPayments(t *testing.T) {
 // The dashboard's own tests use simpler IDs and keys than the bank.
 func TestDashboardExplainsAccounts(t *testing.T) {
 	d := startDev(t, "node", 1, t.TempDir()+"/data")
-	d.remit(t, "tenant-a", "r1", "anna")
-	d.remit(t, "tenant-b", "r1", "ben")
+	d.remit(t, "tenant-a", "anna")
+	d.remit(t, "tenant-b", "ben")
 	d.send(t, "/accounts/ben/withdraw", "too-early", `{"amount":7}`)
 
 	tab := browsertest.Start(t).Tab(t)

@@ -251,7 +251,7 @@ func testGenerations(t *testing.T, r *rig) {
 }
 
 // openStream returns both ends of a stream.
-func openStream(t *testing.T, r *rig, from, to *node, accepting net.Listener) (dialed, accepted net.Conn) {
+func openStream(t *testing.T, from, to *node, accepting net.Listener) (dialed, accepted net.Conn) {
 	t.Helper()
 	conns := make(chan net.Conn, 1)
 	go func() {
@@ -273,7 +273,7 @@ func testStream(t *testing.T, r *rig) {
 	var l net.Listener
 	a := r.start("a", "", remote.Bounds{}, nil)
 	b := r.start("b", "", remote.Bounds{}, func(s *remote.Endpoint) { l = s.AcceptStreams("x") })
-	one, two := openStream(t, r, a, b, l)
+	one, two := openStream(t, a, b, l)
 
 	const size = 3 << 20
 	for _, way := range []struct{ from, to net.Conn }{{one, two}, {two, one}} {
@@ -330,7 +330,7 @@ func testStreamKill(t *testing.T, r *rig) {
 		t.Fatal(got.err)
 	}
 
-	one, _ := openStream(t, r, a, b, l)
+	one, _ := openStream(t, a, b, l)
 	ended := make(chan error, 1)
 	go func() {
 		_, err := one.Read(make([]byte, 1))

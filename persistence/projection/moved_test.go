@@ -22,7 +22,7 @@ import (
 // moveJournal copies the ledger's store into a new SQLite file, and returns a process of the next generation.
 func (l *ledger) moveJournal() daemon.Process {
 	l.t.Helper()
-	from, _ := l.store.(journal.Journal)
+	from := l.store
 	row, err := from.ReadClaim(l.t.Context(), "bank")
 	if err == nil {
 		_, _, err = from.SwapClaim(l.t.Context(), "bank", row.Version, journal.Claim{Generation: l.token.Generation})
@@ -124,7 +124,7 @@ func TestViewAfterJournalCopy(t *testing.T) {
 func TestViewAfterMoveWithRestart(t *testing.T) {
 	slowtest.Skip(t)
 	l, db := memoryRig(t)
-	from, _ := l.store.(journal.Journal)
+	from := l.store
 	to := openJournal(t, filepath.Join(t.TempDir(), "moved.db"))
 	p := process(0, 1, 1)
 	claim := func(generation uint64) {
@@ -285,8 +285,7 @@ func TestViewInJournalStoreAfterCopy(t *testing.T) {
 				build(name, process(0, 1, 1))
 			}
 
-			from, _ := l.store.(journal.Journal)
-			l.store = storeWithViews{from, []string{data}}
+			l.store = storeWithViews{l.store, []string{data}}
 			p := l.moveJournal()
 			for name, n := range want {
 				if active, got := build(name, p); got != n || (active == 0) != (n > 0) {

@@ -2,7 +2,7 @@ package failures
 
 // A cause marks a kind of failure in the chain of an error. Replies identify a cause by the name of this type and by
 // its text, so neither may change.
-type cause string //nolint:errname // its values are sentinels
+type cause string
 
 func (c cause) Error() string { return string(c) }
 

@@ -52,7 +52,7 @@ func Parse(text []byte) (v any, ok bool) {
 
 func (d *decoder) parseValue() (any, error) {
 	token, err := d.ReadToken()
-	switch token.Kind() {
+	switch token.Kind() { //nolint:exhaustive // the rest is null, or an error
 	case 't', 'f':
 		return token.Bool(), nil
 	case '"':

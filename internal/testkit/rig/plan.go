@@ -34,7 +34,7 @@ const (
 )
 
 // weights say how often each kind is drawn.
-var weights = [kinds]int{
+var weights = [kinds]int{ //nolint:gochecknoglobals // a constant
 	kill: 12, killMany: 3, pause: 10, isolate: 8, split: 6, blind: 6, bridge: 4, zone: 4, delay: 5, drop: 4, leave: 8, join: 5,
 	storeDown: 4, storeDoubt: 6, storeSlow: 3, apart: 5, remnant: 3, swap: 4,
 }

@@ -20,7 +20,6 @@ import (
 	"github.com/holdfast-go/holdfast/internal/dev/testutil/logtest"
 	"github.com/holdfast-go/holdfast/observe"
 	"github.com/holdfast-go/holdfast/persistence"
-	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/persistence/journal/archive"
 	"github.com/holdfast-go/holdfast/persistence/projection"
 	"github.com/holdfast-go/holdfast/schedule"
@@ -85,8 +84,7 @@ func TestTokenInURLOfFailedWork(t *testing.T) {
 		time.Sleep(4 * time.Minute)
 
 		var stored, statuses strings.Builder
-		store, _ := c.Journal().(journal.Journal)
-		if _, err := archive.Export(ctx, store, &stored, archive.Options{Force: true}); err != nil {
+		if _, err := archive.Export(ctx, c.Journal(), &stored, archive.Options{Force: true}); err != nil {
 			c.Fatal(err)
 		}
 		for _, payload := range regexp.MustCompile(`"[A-Za-z0-9+/]{20,}=*"`).FindAllString(stored.String(), -1) {

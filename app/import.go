@@ -64,7 +64,7 @@ func (f *importFlags) runImport(ctx context.Context, in *invocation, c Command) 
 	}
 	env.Defer(func() error { return node.Shutdown(context.WithoutCancel(ctx)) })
 	if err := c.Import(ctx, node, in.stdout); err != nil {
-		return err
+		return fmt.Errorf("%w\nthe work stays held, and views may be incomplete: repeat the import until it succeeds", err)
 	}
 
 	for _, hosted := range node.Projections() {

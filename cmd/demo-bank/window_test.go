@@ -119,11 +119,13 @@ func TestCommentAppearsInOtherTab(t *testing.T) {
 }
 
 func TestPageLeavesPausedNode(t *testing.T) {
-	d := startDev(t, "node", 3, t.TempDir()+"/data", "--traffic", "--no-replace")
+	// There is no traffic, because a node that is paused during a write keeps the lock of the shared SQLite file.
+	d := startDev(t, "node", 3, t.TempDir()+"/data", "--no-replace")
+	d.send(t, "/accounts/42/deposit", "first", `{"amount":50}`)
 	tab := browsertest.Start(t).Tab(t)
 	tab.Allow(`net::ERR_|: 503`)
 	tab.Open(fmt.Sprintf("http://127.0.0.1:%d/", d.Base+101))
-	tab.Wait(`document.querySelectorAll("#nodes .up").length === 3 && document.querySelectorAll("#lines tr").length > 5`)
+	tab.Wait(`document.querySelectorAll("#nodes .up").length === 3 && document.querySelectorAll("#lines tr").length === 1`)
 
 	d.Signal(t, 1, syscall.SIGSTOP)
 	tab.Fill("#cash-amount", "7")

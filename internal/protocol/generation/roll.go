@@ -194,7 +194,7 @@ func Decide(s Situation) Step {
 	for _, voters := range s.Row.Sets() {
 		n := 0
 		for _, v := range voters {
-			if isHere(v.ID) {
+			if isHere(v.ID) || s.hasJustJoined(v.ID) {
 				n++
 			}
 		}
@@ -237,6 +237,13 @@ func Decide(s Situation) Step {
 		return s.giveUpAfter(s.Patience.Hopeless, why, true)
 	}
 	return s.giveUpAfter(s.Patience.Lost, why, false)
+}
+
+// hasJustJoined reports whether a voter of this generation has replied from an earlier one. A member is promoted only after
+// it has joined, so either its reply is older than that, or it has not received the table yet. It can vote in both cases.
+func (s Situation) hasJustJoined(voter member.NodeID) bool {
+	return s.Row.Generation == s.Own.Generation &&
+		slices.ContainsFunc(s.Answers, func(a Answer) bool { return a.Node.ID == voter && a.Generation < s.Own.Generation })
 }
 
 // RestsOnRefusals reports whether the generation is over only if the refusing members are really

@@ -105,6 +105,10 @@ func TestDecideWithoutSession(t *testing.T) {
 			s: Situation{Own: said("a"), Members: up("a b"), Row: row("a b")},
 		},
 		{
+			name: "one of two, the other has just joined and replies from the earlier generation", want: Stand, reason: "a quorum",
+			s: Situation{Own: said("a"), Members: up("a b"), Answers: []Answer{said("b", in(2, ""), promised)}, Row: row("a b")},
+		},
+		{
 			name: "the half without the lowest address waits first", want: Wait, forcing: true,
 			s: Situation{Own: said("b"), Members: up("a b"), Row: row("a b")},
 		},
@@ -261,8 +265,8 @@ func TestDecideWithoutSession(t *testing.T) {
 			s: Situation{Own: said("a"), Joined: 4, Answers: []Answer{said("b", in(4, "b"))}, Row: row(abc), Hopeless: patience.Behind},
 		},
 		{
-			name: "an older generation does not count", want: Wait, reason: "may be running",
-			s: Situation{Own: said("a"), Answers: []Answer{said("b", in(2, "b"))}, Row: row(abc)},
+			name: "a voter of an older generation does not count", want: Wait, reason: "may be running",
+			s: Situation{Own: said("a"), Answers: []Answer{said("b", in(2, "b"))}, Row: Row{Generation: 2, Voters: nodes(abc)}},
 		},
 		{
 			name: "the row shows a newer generation", want: Wait, reason: "formed generation 4",

@@ -30,7 +30,8 @@ var (
 	shortMeters = flag.Int("meters", 300, "number of entities with 500 events")
 	longEvents  = flag.Int("long-events", 10_000, "number of events in each of five long histories")
 	trafficRate = flag.Int("rate", 60, "requests per second")
-	watchFor    = flag.Duration("watch", 5*time.Second, "how long to measure before and after each deployment")
+	deployments = flag.Int("deployments", 1, "number of restarts, and of new executables")
+	watchFor    = flag.Duration("watch", 5*time.Second, "how long to measure after each deployment")
 	nodeCPUs    = flag.Float64("cpus", 0, "share of a CPU for each node, which needs root; 0 for no limit")
 )
 
@@ -44,7 +45,11 @@ const (
 // logs the latencies. For comparison, it first restarts the same executable, which verifies nothing.
 func TestDeploymentUnderTraffic(t *testing.T) {
 	first := buildtest.Program(t, "internal/dev/compat/meters")
-	next, url := anotherBuild(t, first, "next"), database(t, "meters")
+	restarts, updates := slices.Repeat([]string{first}, *deployments), make([]string, *deployments)
+	for i := range updates {
+		updates[i] = anotherBuild(t, first, fmt.Sprint("next-", i))
+	}
+	url := database(t, "meters")
 	f := newFleet(t, "--store="+url)
 	f.own, f.client.Transport = serveFlags, &http.Transport{MaxIdleConnsPerHost: maxInFlight}
 	quotas := newQuotas(t)
@@ -82,18 +87,27 @@ func TestDeploymentUnderTraffic(t *testing.T) {
 	}
 	watch := func() { wait.Sleep(t.Context(), *watchFor) }
 
-	measure(t, f, "before", watch)
-	measure(t, f, "restart", func() { deploy(first) })
-	measure(t, f, "after the restart", watch)
-	measure(t, f, "new executable", func() { deploy(next) })
-	measure(t, f, "after the new executable", watch)
-	measure(t, f, "until all are verified", func() {
+	// One deployment has too few requests for a 99th percentile, so the latencies of several are combined.
+	deployEach := func(kind string, programs []string) {
+		var during, after []time.Duration
+		for _, program := range programs {
+			during = append(during, measure(t, f, func() { deploy(program) })...)
+			after = append(after, measure(t, f, watch)...)
+		}
+		logLatencies(t, "during "+kind, during)
+		logLatencies(t, "after "+kind, after)
+	}
+
+	measure(t, f, watch) // the nodes adjust to their quotas
+	deployEach("restarts", restarts)
+	deployEach("updates", updates)
+	logLatencies(t, "until all are verified", measure(t, f, func() {
 		for meter := 0; meter < longMeters && wait.Sleep(t.Context(), time.Second); {
 			if stamp, isVerified := writerOf(meter); isVerified && !bytes.Equal(stamp, firstStamp) {
 				meter++
 			}
 		}
-	})
+	}))
 }
 
 // storeReadings creates the histories.
@@ -122,10 +136,9 @@ func storeReadings(t *testing.T, f *fleet) {
 	t.Logf("stored the histories in %v", time.Since(began).Round(time.Second))
 }
 
-// measure sends commands at a constant rate until during returns, and logs their latencies. One in twenty is for a long history.
-func measure(t *testing.T, f *fleet, phase string, during func()) {
+// measure sends commands at a constant rate until during returns, and returns their latencies. One in twenty is for a long history.
+func measure(t *testing.T, f *fleet, during func()) (latencies []time.Duration) {
 	var mu sync.Mutex
-	var latencies []time.Duration
 	var requests errgroup.Group
 	requests.SetLimit(maxInFlight)
 	sending, stop := context.WithCancel(t.Context())
@@ -152,13 +165,16 @@ func measure(t *testing.T, f *fleet, phase string, during func()) {
 	during()
 	stop()
 	if err := requests.Wait(); err != nil {
-		t.Errorf("%s: a request has failed: %v", phase, err)
+		t.Errorf("a request has failed: %v", err)
 	}
+	return latencies
+}
 
+func logLatencies(t *testing.T, phase string, latencies []time.Duration) {
 	slices.Sort(latencies)
 	percentile := func(p int) time.Duration { return latencies[(len(latencies)-1)*p/100].Round(10 * time.Microsecond) }
-	t.Logf("%-24s %6v, %6d requests: p50 %v, p99 %v, max %v",
-		phase, time.Since(began).Round(time.Second), len(latencies), percentile(50), percentile(99), percentile(100))
+	t.Logf("%-22s %6d requests: p50 %v, p95 %v, p99 %v, max %v",
+		phase, len(latencies), percentile(50), percentile(95), percentile(99), percentile(100))
 }
 
 // quotas holds a cgroup for each port of a fleet.

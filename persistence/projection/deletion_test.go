@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/holdfasttest"
 	"github.com/holdfast-go/holdfast/internal/dev/testutil/slowtest"
 	"github.com/holdfast-go/holdfast/persistence"
@@ -83,6 +84,12 @@ func TestReactionWithRenew(t *testing.T) {
 // Renew fails while a view is stuck, except for the retry of a command that has already run.
 func TestRenewWithStuckView(t *testing.T) {
 	slowtest.Skip(t)
+	t.Run("on the entity's node", func(t *testing.T) { renewWithStuckView(t, 1) })
+	t.Run("on another node", func(t *testing.T) { renewWithStuckView(t, 2) })
+}
+
+// renewWithStuckView runs the entity on the first node, and the view on the last.
+func renewWithStuckView(t *testing.T, nodes int) {
 	from := newList("from")
 	renew := addRenew(from.Type)
 	var stuck atomic.Bool
@@ -98,7 +105,16 @@ func TestRenewWithStuckView(t *testing.T) {
 		},
 	})
 
-	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 1, Entities: []sharding.Entity{from.Type, view}}, func(c *holdfasttest.Cluster) {
+	cfg := holdfasttest.Config{Runs: 1, Nodes: nodes, Entities: []sharding.Entity{from.Type, view}}
+	cfg.Configure = func(node int, c *holdfast.Config) {
+		switch {
+		case node > 0:
+			c.Entities = []sharding.Entity{sharding.Proxy(from.Type), view}
+		case nodes > 1:
+			c.Entities = []sharding.Entity{from.Type}
+		}
+	}
+	holdfasttest.Run(t, cfg, func(c *holdfasttest.Cluster) {
 		send := func(id string) error {
 			ctx, cancel := context.WithTimeout(c.Context(), 20*time.Second)
 			defer cancel()

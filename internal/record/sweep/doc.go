@@ -21,7 +21,7 @@
 //
 //  1. Delete is called only for events that are at least After old.
 //  2. It is eventually called for the last event of every stream, until it has succeeded. Calls may be repeated.
-//  3. For a type with Config.Declared, it is not called for an event that a projection of the node has not
+//  3. For a type with Config.Declared, it is not called for an event that a projection of the cluster has not
 //     handled, or while the clocks of the nodes differ.
 //  4. Nothing is called while the node's work is held.
 //

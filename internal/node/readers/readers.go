@@ -1,0 +1,119 @@
+// Package readers makes a deletion of events wait for the views and reactions that only other members run. The deleting node
+// cannot read their positions, so it asks one member that runs each of them.
+package readers
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"strings"
+
+	"github.com/holdfast-go/holdfast/cluster/member"
+	"github.com/holdfast-go/holdfast/internal/record/sweep"
+	"github.com/holdfast-go/holdfast/internal/remote"
+)
+
+const (
+	service remote.Service = "readers"
+	// maxChecks limits the concurrent checks for other members.
+	maxChecks = 64
+)
+
+// A verdict is the reply to a sweep.Deletion. The zero value permits it.
+type verdict struct {
+	// Behind is the name of a projection that may still need the events, and Reason is the cause.
+	Behind, Reason string
+	Overtaken      bool
+}
+
+// Connect connects sweeps to the other members in view. It must be called before the transport runs.
+func Connect(sweeps *sweep.Node, transport remote.Transport, view func() *member.View) {
+	sweeps.CheckOthersWith(func() (checks []sweep.Check) {
+		for _, m := range selectMembers(view().Members, transport.Self().ID) {
+			checks = append(checks, func(ctx context.Context, d sweep.Deletion) error { return ask(ctx, transport, m, d) })
+		}
+		return checks
+	})
+
+	running := make(chan struct{}, maxChecks)
+	transport.Handle(service, func(m remote.Message) {
+		if m.Reply == nil {
+			return
+		}
+		select {
+		case running <- struct{}{}:
+			go func() {
+				defer func() { <-running }()
+				m.Reply(serve(sweeps, m))
+			}()
+		default:
+			m.Reply(nil, errors.New("too many deletions are being checked"))
+		}
+	})
+}
+
+// selectMembers returns members that together run all projections that self lacks.
+func selectMembers(members []member.Member, self member.NodeID) (selected []member.Node) {
+	covered := map[string]bool{}
+	cover := func(m member.Member) (hasOthers bool) {
+		for _, t := range m.Types {
+			if strings.HasPrefix(t.Name, sweep.DaemonPrefix) && !t.Calls && !covered[t.Name] {
+				covered[t.Name], hasOthers = true, true
+			}
+		}
+		return hasOthers
+	}
+
+	for _, m := range members {
+		if m.ID == self {
+			cover(m)
+		}
+	}
+	for _, m := range members {
+		if m.Status != member.Down && cover(m) {
+			selected = append(selected, m.Node)
+		}
+	}
+	return selected
+}
+
+// ask returns a *sweep.BehindError unless all projections of a member have handled the events of d.
+func ask(ctx context.Context, transport remote.Transport, to member.Node, d sweep.Deletion) error {
+	var v verdict
+	payload, err := json.Marshal(d)
+	if err == nil {
+		payload, err = transport.Ask(ctx, to, service, payload)
+	}
+	if err == nil {
+		err = json.Unmarshal(payload, &v)
+	}
+
+	failure, isRemote := errors.AsType[*remote.Error](err)
+	switch {
+	case isRemote && failure.Code == remote.CodeNoService: // Release 15 nodes: they lack the service.
+		return nil
+	case err != nil:
+		return &sweep.BehindError{Projection: "view or reaction on " + to.Addr, Err: err}
+	case v.Overtaken:
+		return &sweep.BehindError{Projection: v.Behind, Err: sweep.ErrOvertaken}
+	case v.Behind != "":
+		return &sweep.BehindError{Projection: v.Behind, Err: errors.New(v.Reason)}
+	}
+	return nil
+}
+
+// serve returns the encoded verdict of this node's projections.
+func serve(sweeps *sweep.Node, m remote.Message) ([]byte, error) {
+	var d sweep.Deletion
+	if err := json.Unmarshal(m.Payload, &d); err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithDeadline(context.Background(), m.Deadline)
+	defer cancel()
+
+	var v verdict
+	if behind, ok := errors.AsType[*sweep.BehindError](sweeps.CheckOwn(ctx, d)); ok {
+		v = verdict{behind.Projection, behind.Err.Error(), errors.Is(behind, sweep.ErrOvertaken)}
+	}
+	return json.Marshal(v)
+}

@@ -47,10 +47,15 @@ type unmoveCmd struct {
 func (c *unmoveCmd) Run(e *environment) error {
 	return withStore(e, c.Store, false, func(s open.Store) error {
 		moved, err := archive.Unmove(e.ctx, s)
+		if moved && err == nil { // like a backup, the source may list work that nodes have done since
+			err = archive.HoldNew(e.ctx, s)
+		}
+
 		switch {
 		case err != nil:
 		case moved:
-			_, err = fmt.Fprintln(e.stdout, "nodes can start on this store again; it lacks any data that they have written to the target")
+			_, err = fmt.Fprintln(e.stdout, "nodes can start on this store again; it lacks any data that they have written to the target\n"+
+				"its work is held, because they may have done some of it: check that, and run 'holdfast journal resume'")
 		default:
 			_, err = fmt.Fprintln(e.stdout, "this store is not marked as moved; nothing was changed")
 		}

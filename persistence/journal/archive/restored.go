@@ -137,7 +137,7 @@ func Hold(ctx context.Context, s journal.Journal) error {
 	return markHeld(ctx, s)
 }
 
-// HoldNew is like [Hold] for a store that the caller has just created, so it does not watch for
+// HoldNew is like [Hold] for a store that the caller has just created or unmoved, so it does not watch for
 // a running cluster. It keeps the mark of a move or of an unfinished import, which stops nodes too.
 //
 // Internal to Holdfast: it can change in any release.

@@ -165,6 +165,8 @@ func routes(node *holdfast.Node) http.Handler {
 			}
 		case "/wait":
 			<-release
+		case "/allocate":
+			go holdMemory(n, release)
 		case "/upload":
 			_, _ = io.Copy(io.Discard, r.Body)
 		case "/stop":
@@ -183,6 +185,18 @@ func routes(node *holdfast.Node) http.Handler {
 			_, _ = fmt.Fprint(w, guests)
 		}
 	})
+}
+
+// holdMemory allocates n MiB as fast as it can, and keeps them until release is closed.
+func holdMemory(n int, release <-chan struct{}) {
+	blocks := make([][]byte, n)
+	for i := range blocks {
+		blocks[i] = make([]byte, mib)
+	}
+	runtime.GC() // only a collection measures live memory, and the last one may have come early in the burst
+
+	<-release
+	runtime.KeepAlive(blocks)
 }
 
 // watchReadiness records the longest time for which the node was not ready, in processor time.

@@ -104,9 +104,9 @@ func (o *observed) Append(ctx context.Context, batch []journal.Append) []journal
 		s = batch[0].Stream
 	}
 	ctx, end := o.begin(ctx, "append", s.Type, s.ID)
-	wrote := func(time.Time, error) {}
+	var measured write
 	if o.m != nil {
-		wrote = o.m.lag.begin(time.Now())
+		measured = o.m.lag.begin(time.Now())
 	}
 
 	results := o.Journal.Append(ctx, batch)
@@ -121,7 +121,7 @@ func (o *observed) Append(ctx context.Context, batch []journal.Append) []journal
 		}
 	}
 
-	wrote(time.Now(), first)
+	measured.end(time.Now(), first)
 	if o.m != nil && bytes > 0 {
 		o.m.counts.counter(journalBytes, "").Add(int64(bytes))
 	}
@@ -136,13 +136,13 @@ func (o *observed) AppendAtomic(ctx context.Context, batch []journal.Append) err
 		s = batch[len(batch)-1].Stream // the entity that writes
 	}
 	ctx, end := o.begin(ctx, "append", s.Type, s.ID)
-	wrote := func(time.Time, error) {}
+	var measured write
 	if o.m != nil {
-		wrote = o.m.lag.begin(time.Now())
+		measured = o.m.lag.begin(time.Now())
 	}
 
 	err := journal.AppendAtomic(ctx, o.Journal, batch)
-	wrote(time.Now(), err)
+	measured.end(time.Now(), err)
 	if o.m != nil && err == nil {
 		bytes := 0
 		for i := range batch {
@@ -169,9 +169,9 @@ func (o *observed) Overwrite(ctx context.Context, a journal.Append) (seq uint64,
 		return overwriter.Overwrite(ctx, a)
 	}
 
-	wrote := o.m.lag.begin(time.Now())
+	measured := o.m.lag.begin(time.Now())
 	seq, err = overwriter.Overwrite(ctx, a)
-	wrote(time.Now(), err)
+	measured.end(time.Now(), err)
 	if err == nil {
 		o.m.counts.counter(journalBytes, "").Add(int64(a.Size()))
 	}

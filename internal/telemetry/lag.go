@@ -50,8 +50,8 @@ type lagSlot struct {
 	total, most time.Duration
 }
 
-// begin starts to measure an append. Call end with its result.
-func (l *lag) begin(now time.Time) (end func(now time.Time, err error)) {
+// begin starts to measure an append.
+func (l *lag) begin(now time.Time) write {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.writing == nil {
@@ -59,37 +59,51 @@ func (l *lag) begin(now time.Time) (end func(now time.Time, err error)) {
 	}
 
 	l.next++
-	id := l.next
-	l.writing[id] = now
-	return func(at time.Time, err error) {
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		delete(l.writing, id)
-		if errors.Is(err, context.Canceled) && !errors.Is(err, context.DeadlineExceeded) && at.Sub(now) < canceledEarly {
-			return
-		}
+	l.writing[l.next] = now
+	return write{l, l.next, now}
+}
 
-		// The slots form a ring with one entry per second, so a slot may still hold an expired second.
-		second := at.Unix()
-		slot := &l.slots[uint64(second)%lagWindow]
-		if slot.second != second {
-			*slot = lagSlot{second: second}
-		}
+// write is an append that is being measured. The zero value measures nothing.
+type write struct {
+	lag   *lag
+	id    uint64
+	began time.Time
+}
 
-		took := at.Sub(now)
-		slot.n++
-		slot.total += took
-		slot.most = max(slot.most, took)
-		if err != nil {
-			slot.failed++
-		} else {
-			l.succeeded = at
-		}
+// end records the result of the append.
+func (w write) end(at time.Time, err error) {
+	l := w.lag
+	if l == nil {
+		return
+	}
 
-		l.err = nil
-		if errors.Is(err, journal.ErrUnavailable) || errors.Is(err, journal.ErrUnknown) {
-			l.err, l.erred = err, at
-		}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	delete(l.writing, w.id)
+	if errors.Is(err, context.Canceled) && !errors.Is(err, context.DeadlineExceeded) && at.Sub(w.began) < canceledEarly {
+		return
+	}
+
+	// The slots form a ring with one entry per second, so a slot may still hold an expired second.
+	second := at.Unix()
+	slot := &l.slots[uint64(second)%lagWindow]
+	if slot.second != second {
+		*slot = lagSlot{second: second}
+	}
+
+	took := at.Sub(w.began)
+	slot.n++
+	slot.total += took
+	slot.most = max(slot.most, took)
+	if err != nil {
+		slot.failed++
+	} else {
+		l.succeeded = at
+	}
+
+	l.err = nil
+	if errors.Is(err, journal.ErrUnavailable) || errors.Is(err, journal.ErrUnknown) {
+		l.err, l.erred = err, at
 	}
 }
 

@@ -25,8 +25,8 @@ func TestLagCoversPendingAndRecentAppends(t *testing.T) {
 			t.Errorf("got %+v, want two that are written, the oldest for 3s", got)
 		}
 
-		second(time.Now(), journal.ErrUnavailable)
-		first(after(time.Second), nil)
+		second.end(time.Now(), journal.ErrUnavailable)
+		first.end(after(time.Second), nil)
 		if got := l.read(time.Now()); got.Writing != 0 || got.Appends != 2 || got.Failed != 1 || got.Err != nil || got.Max != 4*time.Second || got.Mean != 2500*time.Millisecond {
 			t.Errorf("got %+v, want two of 2.5s in the mean, one failed", got)
 		}
@@ -39,11 +39,11 @@ func TestLagCoversPendingAndRecentAppends(t *testing.T) {
 func TestCanceledAppendIsNoFailure(t *testing.T) {
 	var l lag
 	now, canceled := time.Now(), errors.Join(journal.ErrUnknown, context.Canceled)
-	l.begin(now)(now.Add(time.Millisecond), canceled)
+	l.begin(now).end(now.Add(time.Millisecond), canceled)
 	if got := l.read(now.Add(time.Second)); got.Err != nil || got.Failed != 0 || got.Writing != 0 {
 		t.Errorf("got %+v, want no failure", got)
 	}
-	l.begin(now)(now.Add(5*time.Second), canceled)
+	l.begin(now).end(now.Add(5*time.Second), canceled)
 	if got := l.read(now.Add(5 * time.Second)); got.Err == nil {
 		t.Errorf("got %+v, want the failure of an append that has waited for 5s", got)
 	}

@@ -15,6 +15,8 @@ type decoder struct {
 	jsontext.Decoder
 
 	text bytes.Buffer
+	// path is the storage for the path of a checker.
+	path [8]string
 }
 
 var decoders = sync.Pool{New: func() any { return new(decoder) }} //nolint:gochecknoglobals // a cache

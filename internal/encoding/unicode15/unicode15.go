@@ -54,15 +54,15 @@ func Sum(parts []string) [sha256.Size]byte {
 		if i > 0 {
 			text = append(text, ' ')
 		}
-		if isASCII(part) {
-			text = strconv.AppendQuote(text, part)
-		} else {
-			text = append(text, Sprintf("%q", part)...)
-		}
+		text = AppendQuote(text, part)
 	}
 	return sha256.Sum256(append(text, ']'))
 }
 
-func isASCII(s string) bool {
-	return !strings.ContainsFunc(s, func(r rune) bool { return r > unicode.MaxASCII })
+// AppendQuote is like strconv.AppendQuote in Go 1.26.
+func AppendQuote(b []byte, s string) []byte {
+	if strings.ContainsFunc(s, func(r rune) bool { return r > unicode.MaxASCII }) {
+		return append(b, Sprintf("%q", s)...)
+	}
+	return strconv.AppendQuote(b, s)
 }

@@ -232,7 +232,9 @@ func NewFormValue(converted json.RawMessage, texts []string) FormValue {
 
 // Check validates a result of [jsontype.Parse], whose members may be of type [FormValue]. It uses the JSON because the Go value
 // does not show which fields were absent.
-func (v *Validator) Check(given any) *Violation { return v.walk(v.request, given, nil) }
+func (v *Validator) Check(given any) *Violation {
+	return v.walk(v.request, given, make([]string, 0, 8)) // the path stays on the stack
+}
 
 func (v *Validator) walk(t reflect.Type, given any, path []string) *Violation {
 	t = jsontype.Deref(t)

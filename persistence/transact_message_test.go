@@ -42,8 +42,9 @@ func TestMessagesMatchEncodingJSON(t *testing.T) {
 	name := entityName{"account", "<ä>"}
 	command := &journal.Command{ID: "c", Hash: [16]byte{1}, Reply: []byte{}}
 	request := transaction{
-		Steps: []step{{entityName: name, Method: "pay", Request: []byte("1"), Index: 1}, {Request: []byte{}}}, Recorder: name,
-		Receipt: receipt{Replies: [][]byte{nil, {}, {1}}, Parts: []receiptPart{{entityName: name, Count: 1}}},
+		Steps:    []step{{entityName: name, Method: "pay", Request: []byte("1"), Index: 1}, {entityName: name, Request: []byte{}}},
+		Recorder: name,
+		Receipt:  receipt{Replies: [][]byte{nil, {}, {1}}, Parts: []receiptPart{{entityName: name, Count: 1}}},
 		Appends: []journal.Append{
 			{Events: []journal.Event{{Payload: []byte("2")}, {}}, Command: command, Time: time.Unix(1, 2).UTC()},
 			{Alias: &journal.Command{}, Snapshot: &journal.Snapshot{}, Expected: math.MaxUint64},

@@ -156,6 +156,42 @@ func TestTransactRejectionChangesNothing(t *testing.T) {
 	})
 }
 
+// Most steps and appends of a wide transaction pass through nodes that do not decode them.
+func TestWideTransaction(t *testing.T) {
+	b := newBooks()
+	grow := persistence.Handle(b.tills, "grow", func(_ till, n int) ([]posting, error) {
+		return []posting{{strings.Repeat("x", n), 1}}, nil
+	}, till.sum)
+
+	runOnce(t, b.all, func(c *holdfasttest.Cluster) {
+		var steps, large []sharding.Step
+		replies := make([]int, 40)
+		for i := range replies {
+			id := fmt.Sprint(i / 2)
+			steps = append(steps, b.post[aTill].On(id, posting{Amount: i / 2}, &replies[i]))
+			large = append(large, grow.On(id, 7<<10, nil))
+		}
+
+		for range 2 { // the retry receives the recorded replies
+			clear(replies)
+			mustTransact(withID("wide"), c, steps...)
+			for i, got := range replies {
+				if want := i / 2 * (1 + i%2); got != want {
+					c.Errorf("step %d: got %d, want %d", i, got, want)
+				}
+			}
+		}
+
+		large = append(large, b.add(aTill, "z", -1)) // the limit is exceeded before this step is rejected
+		if err := persistence.Transact(c.Context(), c, large...); sharding.CodeOf(err) != sharding.TooLarge {
+			c.Errorf("got %v, want an error about the size of the events", err)
+		}
+		for i := range len(replies) / 2 {
+			b.want(c, aTill, fmt.Sprint(i), 2*i)
+		}
+	})
+}
+
 func TestTransactInvalidSteps(t *testing.T) {
 	slowtest.Skip(t)
 	b := newBooks()

@@ -25,9 +25,10 @@ func nodeFeatures() []feature {
 		{"erase entities", 300, erase},
 		{"build a view of events", 2000, buildView},
 		{"catch up a reaction with events", 2000, catchUp},
-		{"reminders of many entities", 300, func(w *world, n int) { remind(w, n, 1, 1) }},
-		{"reminders of one entity, with one event", 1000, func(w *world, n int) { remind(w, 1, n, n) }},
-		{"reminders of one entity, one at a time", 500, func(w *world, n int) { remind(w, 1, n, 1) }},
+		{"reminders of many entities", 300, func(w *world, n int) { remind(w, n, 1, 1, 1) }},
+		{"reminders of one entity, with one event", 1000, func(w *world, n int) { remind(w, 1, n, n, n) }},
+		{"reminders of one entity, one at a time", 500, func(w *world, n int) { remind(w, 1, n, n, 1) }},
+		{"reminders of one entity, with the next ten pending", 500, func(w *world, n int) { remind(w, 1, n, 10, 1) }},
 		{"idle schedules", 5, idleSchedules},
 		{"50 transactions of entities", 10, transact},
 		{"100 updates of a state with items", 1000, updateState},
@@ -89,16 +90,17 @@ func catchUp(w *world, n int) {
 	})
 }
 
-// remind releases the seats of some shows, each of which has an overdue reminder for each seat.
-func remind(w *world, shows, seats, atOnce int) {
+// remind releases the seats of some shows, each of which has an overdue reminder for each seat. A show lists at most
+// the given number of reminders, and each one releases atOnce seats.
+func remind(w *world, shows, seats, listed, atOnce int) {
 	var released atomic.Int64
 	t := persistence.NewType("show", func(held, change int) int { return held + change })
 	t.Shards = 30
 	hold := persistence.Handle(t, "hold", func(_, n int) ([]int, error) { return []int{n}, nil }, same)
 	persistence.Remind(t, func(held int) []persistence.Reminder {
-		all := make([]persistence.Reminder, held)
+		all := make([]persistence.Reminder, min(held, listed))
 		for i := range all {
-			all[i] = persistence.Reminder{Name: "release", Due: time.Unix(int64(seats-i), 0)}
+			all[i] = persistence.Reminder{Name: "release", Due: time.Unix(int64(seats-held+i+1), 0)}
 		}
 		return all
 	}, func(_ context.Context, r persistence.Result[int], _ persistence.Reminder) ([]int, error) {

@@ -70,6 +70,30 @@ func TestCallerPullsShard(t *testing.T) {
 	}
 }
 
+// The caller learns which step has failed, even if earlier nodes have passed that step on without decoding it.
+func TestWideTransactionPullsShard(t *testing.T) {
+	sums := persistence.NewType("sum", func(sum, n int) int { return sum + n })
+	add := persistence.Handle(sums, "add", func(_, n int) ([]int, error) { return []int{n}, nil }, func(sum int) int { return sum })
+	plain, _ := newTills[plainOrder]("sell")
+	discounted, sell := newTills[discountedOrder]("sell")
+
+	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Entities: []sharding.Entity{sums, plain}}, func(c *holdfasttest.Cluster) {
+		c.Replace(0, sums, discounted)
+		for till := range 4 {
+			steps := []sharding.Step{sell.On(fmt.Sprint(till), discountedOrder{Cents: 9, Discount: 1}, nil)}
+			for i := range 12 {
+				steps = append(steps, add.On(fmt.Sprint(i), 1, nil))
+			}
+
+			ctx, cancel := context.WithTimeout(c.Context(), 5*time.Second)
+			if err := persistence.Transact(ctx, c.Node(0), steps...); err != nil {
+				c.Error(err)
+			}
+			cancel()
+		}
+	})
+}
+
 // If both releases need the same shard, the first pull wins, and the other release's calls fail without running.
 func TestPulledShardStays(t *testing.T) {
 	first, sell := newTills[plainOrder]("sell")

@@ -4,10 +4,15 @@ import (
 	"encoding/json"
 	"fmt"
 	"reflect"
+	"slices"
+	"strings"
+	"sync"
 
 	jsonv2 "github.com/go-json-experiment/json"
 	jsonv1 "github.com/go-json-experiment/json/v1"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/holdfast-go/holdfast/internal/encoding/jsontype"
 )
 
 // deterministicOptions returns the options for protobuf. The same message must always have the same bytes, because
@@ -78,7 +83,41 @@ var complete = jsonv2.JoinOptions(jsonv1.DefaultOptionsV1(), jsonv2.RejectUnknow
 // something else, and the value must be cleared.
 func UnmarshalComplete(b []byte, into any) (ok bool) {
 	_, message := into.(proto.Message)
-	return !message && jsonv2.Unmarshal(b, into, complete) == nil
+	return !message && isReadAlike(reflect.TypeOf(into)) && jsonv2.Unmarshal(b, into, complete) == nil
+}
+
+var readAlike sync.Map //nolint:gochecknoglobals // a cache for isReadAlike
+
+// isReadAlike reports whether package jsonv2 decodes typ as encoding/json does.
+func isReadAlike(typ reflect.Type) bool {
+	alike, ok := readAlike.Load(typ)
+	if !ok {
+		alike = jsontype.V2 || !needsV2(typ, map[reflect.Type]bool{})
+		readAlike.Store(typ, alike)
+	}
+	return alike == true
+}
+
+// needsV2 reports whether a part of typ has the tag option embed or an UnmarshalJSONFrom method. Go 1.26 ignores both.
+func needsV2(typ reflect.Type, seen map[reflect.Type]bool) bool {
+	if seen[typ] {
+		return false
+	}
+	seen[typ] = true
+
+	switch typ.Kind() {
+	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
+		if needsV2(typ.Elem(), seen) {
+			return true
+		}
+	case reflect.Struct:
+		for f := range typ.Fields() {
+			if slices.Contains(strings.Split(f.Tag.Get("json"), ",")[1:], "embed") || needsV2(f.Type, seen) {
+				return true
+			}
+		}
+	}
+	return jsontype.Implements[jsonv2.UnmarshalerFrom](typ)
 }
 
 // MessageDecoder returns a faster UnmarshalValue for one type of messages. zero is a nil pointer of that

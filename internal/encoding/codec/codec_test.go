@@ -43,6 +43,23 @@ func FuzzJSONIsReadLikeEncodingJSON(f *testing.F) {
 	})
 }
 
+// The faster decoder must not apply a tag option that the encoder has ignored.
+func TestEmbedOptionKeepsValue(t *testing.T) {
+	type note struct {
+		Extra map[string]any `json:",embed"` //nolint:staticcheck // Go 1.26 does not know the option
+	}
+	want := []note{{map[string]any{"a": "b"}}}
+	b, err := codec.MarshalValue(want)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	var got []note
+	if codec.UnmarshalComplete(b, &got) && !reflect.DeepEqual(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
 func TestValuesTravelAsProtobufOrJSON(t *testing.T) {
 	b, err := codec.MarshalValue(wrapperspb.String("x"))
 	if err != nil {

@@ -131,12 +131,6 @@ func (b *Book) Sentence(id member.NodeID) bool {
 	return true
 }
 
-// SentenceSilent is like Sentence, for a member with a Verdict. It also returns false if the
-// member has renewed since the verdict, because that renewal may already be confirmed.
-func (b *Book) SentenceSilent(id member.NodeID, now time.Time) bool {
-	return b.Silence(id, now) > b.t.ExpireAfter() && b.Sentence(id)
-}
-
 // Settled clears a pending expiry after its command was applied or rejected. Do not call it if
 // the outcome is unknown, because the command may still be committed, and no renewal may be
 // confirmed after it.
@@ -209,8 +203,8 @@ type Verdict struct {
 
 // Judgement is the result of one check of the members.
 type Judgement struct {
-	// Verdicts are in member order. For each one, call Sentence immediately or SentenceSilent
-	// later. Otherwise the next check returns it again.
+	// Verdicts are in member order. For each one, call Sentence immediately, because a
+	// later renewal may be confirmed. Otherwise the next check returns it again.
 	Verdicts []Verdict
 	// Note explains why verdicts were postponed. It is set only the first time.
 	Note string

@@ -282,26 +282,6 @@ func TestRenewalRefusedWhileExpiryPending(t *testing.T) {
 	check("when it was applied or refused", true)
 }
 
-// Verdicts are carried out one after the other. A member that renews meanwhile may get
-// that renewal confirmed.
-func TestRenewalAfterVerdictKeepsSession(t *testing.T) {
-	b := NewBook(timing, start)
-	b.SetFloor(start)
-	members := []Held{held("a", 1), held("b", 1), held("c", 1), held("d", 1), held("e", 1)}
-	now := timing.ExpireAfter() + time.Millisecond
-	if j := tickTo(b, 0, now, members); len(j.Verdicts) != len(members) {
-		t.Fatalf("got verdicts %v, want all to be silent", j.Verdicts)
-	}
-	b.Renewed("b", after(now+time.Millisecond))
-	now += 2 * time.Millisecond
-	if !b.SentenceSilent("a", after(now)) || b.SentenceSilent("a", after(now)) {
-		t.Error("the expiry of a silent member begins once")
-	}
-	if b.SentenceSilent("b", after(now)) || !b.MayConfirm("b") {
-		t.Error("b has renewed since, and its session expires")
-	}
-}
-
 // A renewal that arrived during a revocation stays queued, and is confirmed when the
 // revocation is cancelled.
 func TestCancelledRevokeRestartsSilenceTimer(t *testing.T) {

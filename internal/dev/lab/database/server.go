@@ -10,9 +10,7 @@ import (
 	"net/netip"
 	"os"
 	"os/exec"
-	osuser "os/user"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -21,6 +19,7 @@ import (
 
 	"github.com/holdfast-go/holdfast/ecslab/task"
 	"github.com/holdfast-go/holdfast/ecslab/vpc"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/pgtest"
 	"github.com/holdfast-go/holdfast/internal/wait"
 	"github.com/holdfast-go/holdfast/persistence/journal/open"
 )
@@ -67,12 +66,12 @@ func (p *place) dataDir() string { return filepath.Join(p.dir, "data") }
 func Start(ctx context.Context, network *vpc.VPC, logs string) (*Server, error) {
 	ctx, cancel := context.WithTimeout(ctx, startWithin)
 	defer cancel()
-	bin, err := binDir()
+	bin, err := pgtest.FindBinaries()
 	if err != nil {
 		return nil, err
 	}
 
-	as, err := serverCredential()
+	as, err := pgtest.FindUser()
 	if err != nil {
 		return nil, err
 	}
@@ -358,45 +357,4 @@ func (s *Server) stopServer(p *place, by syscall.Signal) error {
 	err := p.disk.Remove()
 	p.disk, p.proc = nil, nil
 	return err
-}
-
-// binDir is the directory of the newest PostgreSQL that is installed.
-func binDir() (string, error) {
-	dirs, err := filepath.Glob("/usr/lib/postgresql/*/bin") // Debian's
-	if err != nil {
-		return "", err
-	}
-	version := func(dir string) int {
-		n, _ := strconv.Atoi(filepath.Base(filepath.Dir(dir))) // 0 for what is not a version
-		return n
-	}
-	slices.SortFunc(dirs, func(a, b string) int { return version(b) - version(a) })
-	if path, err := exec.LookPath("initdb"); err == nil {
-		dirs = append(dirs, filepath.Dir(path))
-	}
-
-	for _, dir := range dirs {
-		if _, err := os.Stat(filepath.Join(dir, "initdb")); err == nil {
-			return dir, nil
-		}
-	}
-	return "", errors.New("database: PostgreSQL's initdb is missing: install the server (Debian: apt-get install postgresql)")
-}
-
-// serverCredential is whom the server runs as.
-func serverCredential() (*syscall.Credential, error) {
-	names := []string{"postgres", "nobody"}
-	for _, name := range names {
-		u, err := osuser.Lookup(name)
-		if err != nil {
-			continue
-		}
-		uid, uidErr := strconv.ParseUint(u.Uid, 10, 32)
-		gid, gidErr := strconv.ParseUint(u.Gid, 10, 32)
-		if err := errors.Join(uidErr, gidErr); err != nil {
-			return nil, fmt.Errorf("database: the user %s: %w", name, err)
-		}
-		return &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)}, nil
-	}
-	return nil, fmt.Errorf("database: PostgreSQL does not run as root, and there is no user %s", strings.Join(names, " or "))
 }

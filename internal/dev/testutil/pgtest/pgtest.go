@@ -45,7 +45,7 @@ func Start(settings ...string) (*Server, error) {
 // StartWith is like Start, but fill creates the data directory.
 func StartWith(fill func(s *Server) error, settings ...string) (_ *Server, err error) {
 	s := &Server{release: func() {}}
-	if s.Bin, err = findBinaries(); err != nil {
+	if s.Bin, err = FindBinaries(); err != nil {
 		return nil, err
 	}
 	if s.Dir, err = os.MkdirTemp("", "holdfast-pg-"); err != nil {
@@ -57,8 +57,11 @@ func StartWith(fill func(s *Server) error, settings ...string) (_ *Server, err e
 		}
 	}()
 
-	if os.Getuid() == 0 { // PostgreSQL does not run as root
-		if err := s.dropRoot(); err != nil {
+	if os.Getuid() == 0 {
+		if s.As, err = FindUser(); err != nil {
+			return nil, err
+		}
+		if err := os.Chown(s.Dir, int(s.As.Uid), int(s.As.Gid)); err != nil {
 			return nil, err
 		}
 	}
@@ -83,8 +86,8 @@ func StartWith(fill func(s *Server) error, settings ...string) (_ *Server, err e
 	return s, s.Start()
 }
 
-// findBinaries returns the directory of the newest installed PostgreSQL, unless HOLDFAST_TEST_POSTGRES_BIN selects another.
-func findBinaries() (string, error) {
+// FindBinaries returns the directory of the newest installed PostgreSQL, unless HOLDFAST_TEST_POSTGRES_BIN selects another.
+func FindBinaries() (string, error) {
 	if dir := os.Getenv("HOLDFAST_TEST_POSTGRES_BIN"); dir != "" {
 		return dir, nil
 	}
@@ -109,21 +112,18 @@ func findBinaries() (string, error) {
 	return "", errors.New("PostgreSQL's initdb is missing: install the server (Debian: apt-get install postgresql)")
 }
 
-func (s *Server) dropRoot() error {
+// FindUser returns the user as whom root can run a server.
+func FindUser() (*syscall.Credential, error) {
 	for _, name := range []string{"postgres", "nobody"} {
 		u, err := user.Lookup(name)
 		if err != nil {
 			continue
 		}
-		uid, uidErr := strconv.Atoi(u.Uid)
-		gid, gidErr := strconv.Atoi(u.Gid)
-		if err := errors.Join(uidErr, gidErr); err != nil {
-			return err
-		}
-		s.As = &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)}
-		return os.Chown(s.Dir, uid, gid)
+		uid, uidErr := strconv.ParseUint(u.Uid, 10, 32)
+		gid, gidErr := strconv.ParseUint(u.Gid, 10, 32)
+		return &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)}, errors.Join(uidErr, gidErr)
 	}
-	return errors.New("PostgreSQL does not run as root, and there is neither a user postgres nor nobody")
+	return nil, errors.New("PostgreSQL does not run as root, and there is neither a user postgres nor nobody")
 }
 
 // Data returns the data directory.

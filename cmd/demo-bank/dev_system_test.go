@@ -135,7 +135,7 @@ func TestExitReportsReasonAndCode(t *testing.T) {
 			t.Parallel()
 			d := startDev(t, "node", 3, t.TempDir()+"/data", append(tt.flags, "--no-replace")...)
 			d.Out.Find(t, `step="voter added"`, 2)
-			d.Signal(t, 3, syscall.SIGSTOP)
+			d.Pause(t, 3)
 			d.Out.Find(t, tt.wake, 1)
 			d.Signal(t, 3, syscall.SIGCONT)
 			for _, want := range tt.want {

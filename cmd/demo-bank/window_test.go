@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"strings"
 	"sync/atomic"
-	"syscall"
 	"testing"
 
 	"github.com/holdfast-go/holdfast/internal/dev/testutil/browsertest"
@@ -119,7 +118,6 @@ func TestCommentAppearsInOtherTab(t *testing.T) {
 }
 
 func TestPageLeavesPausedNode(t *testing.T) {
-	// There is no traffic, because a node that is paused during a write keeps the lock of the shared SQLite file.
 	d := startDev(t, "node", 3, t.TempDir()+"/data", "--no-replace")
 	d.send(t, "/accounts/42/deposit", "first", `{"amount":50}`)
 	tab := browsertest.Start(t).Tab(t)
@@ -127,7 +125,7 @@ func TestPageLeavesPausedNode(t *testing.T) {
 	tab.Open(fmt.Sprintf("http://127.0.0.1:%d/", d.Base+101))
 	tab.Wait(`document.querySelectorAll("#nodes .up").length === 3 && document.querySelectorAll("#lines tr").length === 1`)
 
-	d.Signal(t, 1, syscall.SIGSTOP)
+	d.Pause(t, 1)
 	tab.Fill("#cash-amount", "7")
 	tab.Click("#deposit")
 	for _, window := range browsertest.Windows() {
@@ -187,7 +185,7 @@ func TestDashboardExplainsOutageOfDrainedCluster(t *testing.T) {
 		tab.Wait(fmt.Sprintf(`[...document.querySelectorAll(".members .tag")].filter((tag) => tag.textContent === "drained").length === %d`, i))
 	}
 
-	d.Signal(t, 3, syscall.SIGSTOP)
+	d.Pause(t, 3)
 	for _, window := range browsertest.Windows() {
 		tab.View(window)
 		tab.See("#wrong-summary", "Every remaining node is cordoned or drained (node-1, node-2). Uncordon one")

@@ -5,7 +5,6 @@ package main
 import (
 	"fmt"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/holdfast-go/holdfast/internal/dev/testutil/browsertest"
@@ -82,7 +81,7 @@ func TestPageLeavesPausedNode(t *testing.T) {
 	joins(t, anna, "http://"+d.api(1), "Anna")
 	anna.See("#node", "node-1")
 
-	d.Signal(t, 1, syscall.SIGSTOP)
+	d.Pause(t, 1)
 	says(anna, "Is anybody there?")
 	for _, window := range browsertest.Windows() {
 		anna.View(window)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"regexp"
 	"strconv"
 	"sync"
@@ -92,13 +93,15 @@ type Dev struct {
 	// Stop tells it to stop; Done then gets its error, once.
 	Stop context.CancelFunc
 	Done chan error
+
+	journal string // path of the nodes' SQLite file
 }
 
 // Start runs dev with so many nodes on free ports, and ends it with the test, which
 // then shows its output if it failed.
 func Start(t *testing.T, p app.Program, nodes int, data string, flags ...string) *Dev {
 	t.Helper()
-	d := &Dev{Base: FreeBase(t, nodes), Out: NewOutput(), Done: make(chan error, 1)}
+	d := &Dev{Base: FreeBase(t, nodes), Out: NewOutput(), Done: make(chan error, 1), journal: filepath.Join(data, p.JournalFile)}
 	var ctx context.Context
 	ctx, d.Stop = context.WithCancel(context.WithoutCancel(t.Context())) // later cleanups, such as closing a browser, run first
 	kill, ended := make(chan struct{}), make(chan struct{})
@@ -133,18 +136,24 @@ func Run(ctx context.Context, p app.Program, stdout io.Writer, args ...string) e
 // --verbose.
 func (d *Dev) Signal(t *testing.T, node int, sig os.Signal) {
 	t.Helper()
-	pids := d.Out.Find(t, fmt.Sprintf(`msg="node started" node=node-%d pid=(\d+)`, node), 1)
-	pid, err := strconv.Atoi(pids[len(pids)-1])
-	if err != nil {
-		t.Fatal(err)
-	}
-	p, err := os.FindProcess(pid)
+	p, err := os.FindProcess(d.pid(t, node))
 	if err == nil {
 		err = p.Signal(sig)
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
+}
+
+// pid returns the ID of a node's latest process.
+func (d *Dev) pid(t *testing.T, node int) int {
+	t.Helper()
+	pids := d.Out.Find(t, fmt.Sprintf(`msg="node started" node=node-%d pid=(\d+)`, node), 1)
+	pid, err := strconv.Atoi(pids[len(pids)-1])
+	if err != nil {
+		t.Fatal(err)
+	}
+	return pid
 }
 
 // FreeBase returns a base port whose ports are free.

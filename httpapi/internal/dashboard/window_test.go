@@ -35,10 +35,13 @@ func TestResultsAreInWindow(t *testing.T) {
 	tab.See("#token", "Forget token")
 	tab.Wait(`location.hash === ""`)
 
+	tab.Allow(`/cluster/entity/history\?type=account&id=ann&.*: 404`) // the ID lacks its tenant
 	for _, window := range browsertest.Windows() {
 		tab.View(window)
 		tab.Fill("#entity-id", "ann")
 		tab.Press("Enter")
+		tab.See("#entity-found", "Select the tenant")
+		tab.Click("#entity-ids button")
 		tab.See("#entity-title", "account acme/ann")
 		tab.See("#entity-state pre", `"Balance": 30`)
 		tab.ScreenshotWindow("dashboard-found")

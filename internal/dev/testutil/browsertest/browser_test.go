@@ -62,7 +62,7 @@ func TestPageErrorsAreFound(t *testing.T) {
 				return // the end of the test looks
 			}
 
-			deadline := time.After(stepTime)
+			deadline := time.After(tab.time)
 			look := time.NewTicker(lookEvery)
 			defer look.Stop()
 			for len(tab.Problems()) == 0 {

@@ -9,11 +9,9 @@ import (
 	"time"
 
 	"github.com/chromedp/chromedp"
-)
 
-// stepTime bounds each step: far more than one takes on a busy machine, and so little
-// that a test still says what the page shows before its package times out.
-const stepTime = 5 * time.Minute
+	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
+)
 
 // Browser is a running Chromium.
 type Browser struct {
@@ -31,6 +29,7 @@ func Start(tb testing.TB) *Browser {
 		tb.Fatal(err)
 	}
 
+	stepTime := waittest.Limit(tb)
 	options := append(chromedp.DefaultExecAllocatorOptions[:],
 		chromedp.ExecPath(program),
 		chromedp.NoSandbox, // tests run as root, and in containers

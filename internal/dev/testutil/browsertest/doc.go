@@ -24,7 +24,7 @@
 //     exceptions and rejections, content security policy violations, failed requests, and statuses of
 //     400 or above (TestPageErrorsAreFound). Declare expected errors with [Tab.Allow].
 //  2. Each tab has its own cookies and storage (TestTabsShareNothing).
-//  3. A step that takes more than a minute fails the test and reports the page's content
+//  3. A step that takes longer than waittest.Limit fails the test and reports the page's content
 //     (TestTimeoutReportsPageContent).
 //  4. Taking a screenshot also checks the page with axe-core, in its current state and size
 //     (TestAccessibilityProblemsAreFound).

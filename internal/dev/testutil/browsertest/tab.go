@@ -14,6 +14,8 @@ import (
 	"github.com/chromedp/cdproto/page"
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
+
+	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 )
 
 const (
@@ -41,7 +43,7 @@ func (b *Browser) Tab(tb testing.TB) *Tab {
 	tb.Helper()
 	b.tabs++
 	number := b.tabs
-	t := &Tab{problems: newProblems(), tb: tb, time: stepTime, dialogs: make(chan struct{}, 1)}
+	t := &Tab{problems: newProblems(), tb: tb, time: waittest.Limit(tb), dialogs: make(chan struct{}, 1)}
 	var closeTab context.CancelFunc
 	t.ctx, closeTab = chromedp.NewContext(b.ctx, chromedp.WithNewBrowserContext(), chromedp.WithListener(func(event any) {
 		if _, ok := event.(*page.EventJavascriptDialogOpening); ok && len(t.dialogs) == 0 {

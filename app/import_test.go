@@ -3,6 +3,7 @@ package app_test
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"io"
 	"path/filepath"
@@ -31,12 +32,13 @@ func TestImportCommand(t *testing.T) {
 	var flags struct {
 		Snapshot int `arg:"--snapshot"`
 	}
+	var failure error
 	importSnapshot := func(ctx context.Context, node *holdfast.Node, _ io.Writer) error {
 		_, err := persistence.Import(ctx, node, counters, func(yield func(persistence.Imported[int], error) bool) {
 			n := flags.Snapshot
 			yield(persistence.Imported[int]{ID: "a", Seq: uint64(n), Time: time.Unix(1, 0), Events: []int{n}, Start: true}, nil)
 		})
-		return err
+		return errors.Join(err, failure)
 	}
 	p := app.Program{
 		Config:   holdfast.Config{Cluster: "shop"},
@@ -64,7 +66,16 @@ func TestImportCommand(t *testing.T) {
 		code = p.Run(ctx, []string{"import", "--store", open.FileURL(file), "--snapshot", fmt.Sprint(snapshot)}, t.Output(), &stderr)
 		return code, stderr.String()
 	}
-	for _, snapshot := range []int{10, 30} {
+	for _, snapshot := range []int{10, 30, 35} {
+		// If an import fails after it has replaced a history, the next one has nothing to add, but must rebuild the view.
+		if snapshot == 35 {
+			failure = errors.New("the source is unavailable")
+			if code, output := run(snapshot); code != 1 || !strings.Contains(output, "repeat the import") {
+				t.Fatalf("got the exit code %d and %q, want the advice to repeat the import", code, output)
+			}
+			failure = nil
+		}
+
 		if code, output := run(snapshot); code != 0 {
 			t.Fatalf("got the exit code %d: %s", code, output)
 		}

@@ -46,8 +46,8 @@ var (
 // importRemedies returns advice for the failures in err, once for each kind.
 func importRemedies(err error) (text string) {
 	if errors.Is(err, ErrOtherEvents) {
-		text += "\nother-events: if the conversion has changed, set Imported.Replace. " +
-			"Omit the entities that commands have changed or erased, because an import never overwrites them"
+		text += "\nother-events: omit the entities that commands have changed or erased, because an import never overwrites them. " +
+			"For other entities whose conversion has changed, set Imported.Replace"
 	}
 	if errors.Is(err, errOutOfSequence) {
 		text += "\nout of sequence: sort the records by entity and number, and pass obsolete ones without Events. " +

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast/internal/call/admission"
+	"github.com/holdfast-go/holdfast/internal/wait/loglimit"
 	"github.com/holdfast-go/holdfast/persistence/internal/shardlog"
 	"github.com/holdfast-go/holdfast/persistence/journal"
 	"github.com/holdfast-go/holdfast/sharding"
@@ -51,7 +52,7 @@ type firing struct {
 	underWay atomic.Int64
 	wg       sync.WaitGroup
 	// indexLog and outageLog limit the warnings about indexes, and about reminders that lack the store.
-	indexLog, outageLog logLimit
+	indexLog, outageLog loglimit.Limit
 	// polled is the start of the current polling interval.
 	polled time.Time
 	// hosted are the node's valid shards at the time scanned, when local had the counters served and withdrawn.
@@ -214,7 +215,7 @@ func (f *firing) maintain(ctx context.Context, s sharding.LocalShard, x *Index) 
 		if fenced, ok := errors.AsType[*journal.FencedError](err); ok {
 			s.Stop(fenced)
 		} else if err != nil && ctx.Err() == nil {
-			if omitted, ok := f.indexLog.admit(time.Now()); ok {
+			if omitted, ok := f.indexLog.Admit(time.Now()); ok {
 				f.cfg.Logger.WarnContext(ctx, "index of reminders cannot be read, retrying",
 					slog.Int("shard", s.Shard), slog.Any("error", err), slog.Int("omitted", omitted))
 			}
@@ -277,7 +278,7 @@ func (f *firing) fire(ctx context.Context, x *Index, id string) {
 func (f *firing) logFailure(ctx context.Context, id string, attempt int, err error) {
 	attrs := []slog.Attr{slog.String("entity_id", id), slog.Int("attempt", attempt), slog.Any("error", err)}
 	if errors.Is(err, journal.ErrUnavailable) || errors.Is(err, journal.ErrUnknown) {
-		omitted, ok := f.outageLog.admit(time.Now())
+		omitted, ok := f.outageLog.Admit(time.Now())
 		if !ok {
 			return
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"runtime"
 	"strings"
 	"sync"
@@ -138,24 +139,25 @@ func TestImportChangedState(t *testing.T) {
 	gauges := persistence.NewState[int]("gauge")
 	set := persistence.Update(gauges, "set", func(_, n int) (int, error) { return n, nil }, func(n int) int { return n })
 	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Entities: []sharding.Entity{gauges}}, func(c *holdfasttest.Cluster) {
-		check := func(revision uint64, value int, wantErr error, want int) {
+		check := func(revision uint64, value int, wantErr string, want int) {
 			c.Helper()
 			_, err := persistence.Import(c.Context(), c, gauges, all([]persistence.Imported[int]{
 				{ID: "g", Seq: revision, Time: past.Add(time.Duration(revision)), Events: []int{value}},
 			}))
-			if got := faulttest.Must(gauges.Load(c.Context(), c.Journal(), "g")).State; !errors.Is(err, wantErr) || got != want {
-				c.Errorf("revision %d: got %d, %v, want %d, %v", revision, got, err, want, wantErr)
+			got := faulttest.Must(gauges.Load(c.Context(), c.Journal(), "g")).State
+			if got != want || (err == nil) != (wantErr == "") || !strings.Contains(fmt.Sprint(err), wantErr) {
+				c.Errorf("revision %d: got %d, %v, want %d, %q", revision, got, err, want, wantErr)
 			}
 		}
-		check(1, 10, nil, 10)
-		check(3, 30, nil, 30)
-		check(3, 30, nil, 30)
-		check(3, 31, persistence.ErrOtherEvents, 30)
-		check(2, 20, persistence.ErrOtherEvents, 30)
-		check(4, 40, nil, 40)
+		check(1, 10, "", 10)
+		check(3, 30, "", 30)
+		check(3, 30, "", 30)
+		check(3, 31, "other-events: its event 2 has another value", 30)
+		check(2, 20, "other-events: it was imported from record 3", 30)
+		check(4, 40, "", 40)
 
 		faulttest.Must(set.Ask(c.Context(), c, "g", 7))
-		check(9, 90, persistence.ErrOtherEvents, 7)
+		check(9, 90, "other-events: it cannot be replaced, because a command has changed it", 7)
 	})
 }
 
@@ -182,6 +184,31 @@ func TestImportInvalidatesView(t *testing.T) {
 			}
 		}
 	})
+}
+
+// Every slice of a view fails during an outage, but the log gets only a few lines.
+func TestStoreOutageLogsFewLines(t *testing.T) {
+	b := newBank()
+	var log strings.Builder // the handler serializes its writes
+	cfg := holdfasttest.Config{Runs: 1, Nodes: 1, Logger: slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))}
+	cfg.Entities = []sharding.Entity{b.accounts, projection.New(projection.Config[posted, projection.NoTx]{
+		Name: "sums", Source: b.accounts, View: projection.Idempotent(memory.New()),
+		Handle: func(context.Context, projection.NoTx, projection.Envelope[posted]) error { return nil },
+	})}
+
+	var records []record
+	for i := range 500 {
+		records = append(records, history(fmt.Sprint("a", i), 2)...)
+	}
+	holdfasttest.Run(t, cfg, func(c *holdfasttest.Cluster) {
+		b.wantAdded(c, 500, records[:500])
+		c.StoreDown(10 * time.Second)
+		b.wantAdded(c, 500, records[500:])
+	})
+
+	if text := log.String(); strings.Count(text, "\n") > 20 || !strings.Contains(text, "projection failed") {
+		t.Errorf("got this log, want the view's failure in at most 20 lines:\n%s", text)
+	}
 }
 
 func TestReplaceWithReactionNeedsHold(t *testing.T) {

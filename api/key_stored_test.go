@@ -208,7 +208,8 @@ func TestKeysOfEarlierReleases(t *testing.T) {
 				changed.Caller = func(r *http.Request) (api.Caller, error) { return api.Caller{User: api.BearerToken(r)}, nil }
 				api.HandleFunc(changed, "POST /method/{id}", s.add.Ask)
 				for user, want := range map[string]int{"anna": http.StatusConflict, "ben": http.StatusConflict, "dora": http.StatusOK} {
-					r, w := httptest.NewRequestWithContext(c.Context(), http.MethodPost, "/method/method-name", strings.NewReader("1")), httptest.NewRecorder()
+					r := httptest.NewRequestWithContext(c.Context(), http.MethodPost, "/method/method-name", strings.NewReader("1"))
+					w := httptest.NewRecorder()
 					r.Header = http.Header{"Idempotency-Key": {"k"}, "Authorization": {"Bearer " + user}}
 					changed.ServeHTTP(w, r)
 					if w.Code != want {
@@ -217,7 +218,8 @@ func TestKeysOfEarlierReleases(t *testing.T) {
 				}
 
 				// The key remains free for other users.
-				r, w := httptest.NewRequestWithContext(c.Context(), http.MethodPost, "/method/method-user", strings.NewReader("1")), httptest.NewRecorder()
+				r := httptest.NewRequestWithContext(c.Context(), http.MethodPost, "/method/method-user", strings.NewReader("1"))
+				w := httptest.NewRecorder()
 				r.Header = http.Header{"Idempotency-Key": {"k"}, "Authorization": {"Bearer cleo"}}
 				s.mux(c.Node(0), "user").ServeHTTP(w, r)
 				if strings.TrimSpace(w.Body.String()) != "3" {

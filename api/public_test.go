@@ -65,7 +65,8 @@ func TestStartReportsRouteWithoutCallers(t *testing.T) {
 			return m
 		}},
 	})
-	if failed, ok := errors.AsType[*holdfast.StartError](err); !ok || failed.Step != "configuration" || !strings.Contains(err.Error(), "POST /{id}") {
+	failed, ok := errors.AsType[*holdfast.StartError](err)
+	if !ok || failed.Step != "configuration" || !strings.Contains(err.Error(), "POST /{id}") {
 		t.Errorf("got %v, want an error in the configuration that identifies the route", err)
 	}
 }

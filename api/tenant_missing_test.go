@@ -52,7 +52,8 @@ func TestCallerWithoutTenant(t *testing.T) {
 				cfg.Journal, cfg.OpenJournal = nil, nil
 			}
 		}
-		holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Entities: []sharding.Entity{counters}, Configure: configure}, func(c *holdfasttest.Cluster) {
+		cfg := holdfasttest.Config{Runs: 1, Entities: []sharding.Entity{counters}, Configure: configure}
+		holdfasttest.Run(t, cfg, func(c *holdfasttest.Cluster) {
 			want := func(status, node int, caller, route, to string) {
 				r := httptest.NewRequestWithContext(c.Context(), http.MethodPost, "/"+route+"/desk", strings.NewReader(fmt.Sprintf("%q", to)))
 				r.Header.Set("Content-Type", "application/json")

@@ -283,7 +283,8 @@ func FuzzPaths(f *testing.F) {
 
 	fake := &fakeCluster{view: member.View{Members: []member.Member{someone("abcdef", member.Up, 1), someone("abcdxx", member.Down, 2)}}}
 	h := httpapi.Handler(httpapi.Config{
-		Health: httpapi.NewHealth(httpapi.HealthConfig{}), Cluster: fake, Shards: &fakeShards{table}, SeedNodes: http.NotFoundHandler(), Operator: op,
+		Health: httpapi.NewHealth(httpapi.HealthConfig{}), Cluster: fake, Shards: &fakeShards{table},
+		SeedNodes: http.NotFoundHandler(), Operator: op,
 		Access: httpapi.Access{Tokens: []string{tokenA}},
 	})
 	for _, seed := range [][3]string{

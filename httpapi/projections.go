@@ -63,7 +63,10 @@ func (s *service) handleProjections(w http.ResponseWriter, r *http.Request) erro
 
 	found, err := s.Projections(r.Context())
 	if err != nil {
-		return s.redactError(r, &Problem{Status: http.StatusServiceUnavailable, Code: "projections-unknown", Detail: fmt.Sprintf("the positions of the projections cannot be read: %v", err), Retryable: true})
+		return s.redactError(r, &Problem{
+			Status: http.StatusServiceUnavailable, Code: "projections-unknown", Retryable: true,
+			Detail: fmt.Sprintf("the positions of the projections cannot be read: %v", err),
+		})
 	}
 	hidden := !s.isAuthenticated(r)
 	for _, p := range found {

@@ -12,20 +12,24 @@ import (
 	"github.com/holdfast-go/holdfast/sharding"
 )
 
-// The text of an erasable entity's rejection reaches the first caller, but no other entity records it. Other rejections are recorded in full.
+// The text of an erasable entity's rejection reaches the first caller, but no other entity records it.
+// Other rejections are recorded in full.
 func TestPassedOnRejectionOfErasableEntity(t *testing.T) {
 	slowtest.Skip(t)
 	errBlocked, errOwn := sharding.Reject("blocked"), sharding.Reject("own")
 	none := func(string) int { return 0 }
 	reject := func(string, int) ([]string, error) { return nil, fmt.Errorf("%w: details", errBlocked) }
 
-	people, shops, orders := persistence.NewState[string]("person"), persistence.NewState[string]("shop"), persistence.NewState[string]("order")
+	people, shops := persistence.NewState[string]("person"), persistence.NewState[string]("shop")
+	orders := persistence.NewState[string]("order")
 	persistence.Erase(people, "erase", func(string, int) ([]string, error) { return nil, nil }, none)
 	personQuery := persistence.Query(people, "query", func(string, int) (int, error) { return 0, fmt.Errorf("%w: details", errBlocked) })
 	personCommand, shopCommand := persistence.Handle(people, "command", reject, none), persistence.Handle(shops, "command", reject, none)
 
 	var place sharding.Method[string, int]
-	place = persistence.HandleResult(orders, "place", func(ctx context.Context, _ persistence.Result[string], via string) (_ []string, err error) {
+	place = persistence.HandleResult(orders, "place", func(
+		ctx context.Context, _ persistence.Result[string], via string,
+	) (_ []string, err error) {
 		switch r := sharding.RouterOf(ctx); via {
 		case "query":
 			_, err = personQuery.Ask(ctx, r, "1", 0)

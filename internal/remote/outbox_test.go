@@ -119,9 +119,15 @@ func TestAskEndsExactlyOnce(t *testing.T) {
 		end      func(o *outbox, ask uint64)
 		want     Code
 	}{
-		"it expires in the queue":       {past, func(o *outbox, _ uint64) { o.Expire(time.Now().Add(time.Second)) }, CodeNotSent},
-		"it expires at Take":            {past, func(o *outbox, _ uint64) { o.Take(nil, 100, time.Now()); o.Expire(time.Now().Add(time.Second)) }, CodeNotSent},
-		"it expires after sending":      {later, func(o *outbox, _ uint64) { o.Take(nil, 100, time.Now()); o.Expire(later.Add(time.Second)) }, CodeTimeout},
+		"it expires in the queue": {past, func(o *outbox, _ uint64) { o.Expire(time.Now().Add(time.Second)) }, CodeNotSent},
+		"it expires at Take": {past, func(o *outbox, _ uint64) {
+			o.Take(nil, 100, time.Now())
+			o.Expire(time.Now().Add(time.Second))
+		}, CodeNotSent},
+		"it expires after sending": {later, func(o *outbox, _ uint64) {
+			o.Take(nil, 100, time.Now())
+			o.Expire(later.Add(time.Second))
+		}, CodeTimeout},
 		"it is cancelled in the queue":  {later, func(o *outbox, ask uint64) { o.Cancel(ask, cause) }, CodeNotSent},
 		"it is cancelled after sending": {later, func(o *outbox, ask uint64) { o.Take(nil, 100, time.Now()); o.Cancel(ask, cause) }, CodeTimeout},
 		"its connection breaks":         {later, func(o *outbox, _ uint64) { o.Take(nil, 100, time.Now()); o.LoseSent("broke") }, CodeLaneLost},

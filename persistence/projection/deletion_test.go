@@ -43,7 +43,9 @@ func TestReactionWithRenew(t *testing.T) {
 			touch := persistence.Handle(from.Type, "touch", func(int, struct{}) ([]int, error) { return nil, nil }, func(n int) int { return n })
 
 			var handled sync.Map
-			reaction := projection.React("outbox", from.Type, projection.FromNow(), func(ctx context.Context, r sharding.Router, e projection.Envelope[int]) error {
+			reaction := projection.React("outbox", from.Type, projection.FromNow(), func(
+				ctx context.Context, r sharding.Router, e projection.Envelope[int],
+			) error {
 				pass(test.each)
 				handled.Store(e.Seq, true)
 				switch {
@@ -55,7 +57,8 @@ func TestReactionWithRenew(t *testing.T) {
 				return nil
 			})
 
-			holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 1, Entities: []sharding.Entity{from.Type, reaction}}, func(c *holdfasttest.Cluster) {
+			cfg := holdfasttest.Config{Runs: 1, Nodes: 1, Entities: []sharding.Entity{from.Type, reaction}}
+			holdfasttest.Run(t, cfg, func(c *holdfasttest.Cluster) {
 				handled.Clear()
 				pass(5 * time.Second)
 				for n := range 3 {
@@ -156,7 +159,9 @@ func TestKeepEventsAfterImport(t *testing.T) {
 
 	var down atomic.Bool
 	var handled sync.Map
-	archive := projection.React("archive", from.Type, projection.From(time.Unix(1, 0)), func(_ context.Context, _ sharding.Router, e projection.Envelope[int]) error {
+	archive := projection.React("archive", from.Type, projection.From(time.Unix(1, 0)), func(
+		_ context.Context, _ sharding.Router, e projection.Envelope[int],
+	) error {
 		if down.Load() {
 			return errors.New("the archive is unavailable")
 		}
@@ -166,13 +171,15 @@ func TestKeepEventsAfterImport(t *testing.T) {
 	history := func(yield func(persistence.Imported[int], error) bool) {
 		for i := range entities * events {
 			age := []time.Duration{time.Hour, 365 * 24 * time.Hour}[i/events%2]
-			if !yield(persistence.Imported[int]{ID: fmt.Sprint(i / events), Seq: uint64(i%events + 1), Time: time.Now().Add(-age), Events: []int{1}}, nil) {
+			record := persistence.Imported[int]{ID: fmt.Sprint(i / events), Seq: uint64(i%events + 1), Time: time.Now().Add(-age), Events: []int{1}}
+			if !yield(record, nil) {
 				return
 			}
 		}
 	}
 
-	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 1, Entities: []sharding.Entity{from.Type, archive}}, func(c *holdfasttest.Cluster) {
+	cfg := holdfasttest.Config{Runs: 1, Nodes: 1, Entities: []sharding.Entity{from.Type, archive}}
+	holdfasttest.Run(t, cfg, func(c *holdfasttest.Cluster) {
 		handled.Clear()
 		pass(30 * time.Second)
 		down.Store(true)

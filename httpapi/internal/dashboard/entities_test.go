@@ -193,7 +193,8 @@ func TestEntityHistoryLeadsToWorkflow(t *testing.T) {
 	tab.Screenshot("dashboard entity history")
 
 	browsertest.Eval[bool](tab, `Object.assign(document.querySelector("#entity-at"), { value: "2001-02-03T04:05" }).dispatchEvent(new Event("change"))`)
-	tab.Wait(contains("#entity-state-time", "2001") + " && " + contains("#entity-state", "no event up to that time") + " && !" + contains("#entity-events", "sold-out"))
+	tab.Wait(contains("#entity-state-time", "2001") + " && " + contains("#entity-state", "no event up to that time") + " && !" +
+		contains("#entity-events", "sold-out"))
 	if got := tab.Text("#entity-facts"); strings.Contains(got, "Revision") {
 		t.Errorf("got %q, want no revision before the first event", got)
 	}

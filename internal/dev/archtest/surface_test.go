@@ -42,8 +42,9 @@ func TestPublicSurface(t *testing.T) {
 func TestSurfaceViolationsAreFound(t *testing.T) {
 	file := func(text string) *fstest.MapFile { return &fstest.MapFile{Data: []byte(text)} }
 	_, got, err := checkSurface(fstest.MapFS{
-		namesFile:         file("a.Gone\na.Listed\na.Old\nholdfast.Start\n"),
-		"root.go":         file("//\tfunc TestYours(t *testing.T)\n//\n// https://example.com/docs/concepts.md\npackage holdfast\n// TestIt, mutex\nfunc Start() {}"),
+		namesFile: file("a.Gone\na.Listed\na.Old\nholdfast.Start\n"),
+		"root.go": file("//\tfunc TestYours(t *testing.T)\n//\n// https://example.com/docs/concepts.md\n" +
+			"package holdfast\n// TestIt, mutex\nfunc Start() {}"),
 		"a/a.go":          file("package a\ntype Old int\ntype T int\nfunc (Old) M() {}\nfunc F() {}\nvar Listed, V, v int"),
 		"a/a_test.go":     file("package a\nfunc Helper() {}"),
 		"a/doc.go":        file("// A mutex makes it safe (TestIt). See docs/concepts.md.\npackage a"),

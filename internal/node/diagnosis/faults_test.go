@@ -369,7 +369,8 @@ func TestRejectedRequestsAreNoProblem(t *testing.T) {
 	handler := func(*holdfast.Node) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(int(status.Load())) })
 	}
-	holdfasttest.Run(t, holdfasttest.Config{Runs: 1, Nodes: 1, Entities: []sharding.Entity{accounts}, Handler: handler}, func(c *holdfasttest.Cluster) {
+	cfg := holdfasttest.Config{Runs: 1, Nodes: 1, Entities: []sharding.Entity{accounts}, Handler: handler}
+	holdfasttest.Run(t, cfg, func(c *holdfasttest.Cluster) {
 		for _, code := range []int64{http.StatusBadRequest, http.StatusNotFound, http.StatusUnprocessableEntity} {
 			status.Store(code)
 			for range 60 {

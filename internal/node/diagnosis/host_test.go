@@ -187,7 +187,8 @@ func TestDeathReportIncludesOutcome(t *testing.T) {
 		}
 
 		time.Sleep(2 * settled)
-		if got := d.findProblems(time.Now(), 2); len(got) != 1 || got[0].Level != problems.Outage || got[0].What != "node-2 died, and left 1 of its 2 shards without an owner" {
+		got := d.findProblems(time.Now(), 2)
+		if len(got) != 1 || got[0].Level != problems.Outage || got[0].What != "node-2 died, and left 1 of its 2 shards without an owner" {
 			t.Errorf("got %+v, want an outage", got)
 		}
 		d.applyChanges(time.Now(), nil, []placement.Change{shard(0, "node-3.c")})

@@ -78,7 +78,8 @@ func (s *source) add(id string, events int, a journal.Append) {
 // expire deletes a command record. If the ID is empty, it deletes the stream.
 func (s *source) expire(id, command string) {
 	s.t.Helper()
-	if err := bulk.Of(s.Journal).Remove(s.t.Context(), []bulk.Removal{{Stream: journal.Stream{Shard: orders, ID: id}, Token: s.token, Command: command}}); err != nil {
+	removal := bulk.Removal{Stream: journal.Stream{Shard: orders, ID: id}, Token: s.token, Command: command}
+	if err := bulk.Of(s.Journal).Remove(s.t.Context(), []bulk.Removal{removal}); err != nil {
 		s.t.Fatal(err)
 	}
 }

@@ -79,7 +79,9 @@ func TestRenewWithDelayedIndex(t *testing.T) {
 			},
 		})
 		r := rig.New(rig.Config{Node: func(*rig.Process) holdfast.Config {
-			return holdfast.Config{Cluster: "renew", Entities: []sharding.Entity{tills, view}, Journal: table.open(t, nil), Logger: slog.New(slog.DiscardHandler)}
+			return holdfast.Config{
+				Cluster: "renew", Entities: []sharding.Entity{tills, view}, Journal: table.open(t, nil), Logger: slog.New(slog.DiscardHandler),
+			}
 		}})
 		defer r.Close()
 

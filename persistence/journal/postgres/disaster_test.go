@@ -38,7 +38,10 @@ type drill struct {
 }
 
 func newDrill(t *testing.T) *drill {
-	d := &drill{t: t, program: buildtest.Program(t, "internal/dev/compat/payouts"), cli: buildtest.Program(t, "cmd/holdfast"), keys: map[string][]string{}}
+	d := &drill{
+		t: t, keys: map[string][]string{},
+		program: buildtest.Program(t, "internal/dev/compat/payouts"), cli: buildtest.Program(t, "cmd/holdfast"),
+	}
 	provider := httptest.NewServer(d)
 	t.Cleanup(provider.Close)
 	d.provider = provider.URL

@@ -44,7 +44,8 @@ func pool(t *testing.T, mode string, lines ...string) string {
 		t.Fatal(err)
 	}
 	settings := filepath.Join(dir, "ini")
-	write(t, settings, fmt.Sprintf("[databases]\npostgres = host=%s port=%d user=holdfast\n[pgbouncer]\nlisten_addr=\nunix_socket_dir=%s\nlisten_port=6432\nauth_type=any\npool_mode=%s\nlogfile=%s/log\n%s\n",
+	write(t, settings, fmt.Sprintf("[databases]\npostgres = host=%s port=%d user=holdfast\n"+
+		"[pgbouncer]\nlisten_addr=\nunix_socket_dir=%s\nlisten_port=6432\nauth_type=any\npool_mode=%s\nlogfile=%s/log\n%s\n",
 		server.Dir, server.Port, dir, mode, dir, strings.Join(lines, "\n")))
 	if server.As != nil { // it does not run as root
 		for _, name := range []string{dir, settings} {

@@ -61,7 +61,9 @@ func run[E interface{ total() int }](db *sql.DB, event E, isFaulty bool) {
 			return err
 		},
 	})
-	charges := projection.React("charge", orders, projection.FromNow(), func(ctx context.Context, _ sharding.Router, e projection.Envelope[E]) error {
+	charges := projection.React("charge", orders, projection.FromNow(), func(
+		ctx context.Context, _ sharding.Router, e projection.Envelope[E],
+	) error {
 		if isFaulty && e.Event.total() < 100 {
 			return errors.New("the bug that causes the rollback")
 		}

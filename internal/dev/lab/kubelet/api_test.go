@@ -54,7 +54,8 @@ func TestBankFormsFromDeploymentFiles(t *testing.T) {
 
 func TestServerAcceptsAllManifests(t *testing.T) {
 	c := setUp(t)
-	for _, dir := range []string{"../../../../deploy/kubernetes", "../../../../deploy/kubernetes/ingress", "../../../../deploy/kubernetes/monitoring"} {
+	const root = "../../../../deploy/kubernetes"
+	for _, dir := range []string{root, root + "/ingress", root + "/monitoring"} {
 		if strings.HasSuffix(dir, "monitoring") { // whose kind the Prometheus operator adds
 			c.kubectl(t, "apply", "--server-side", "-f", filepath.Join(c.plane.bin, "monitoring.coreos.com_servicemonitors.yaml"))
 			waittest.Nil(t, "the kind ServiceMonitor", func() error {

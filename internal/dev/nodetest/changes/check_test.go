@@ -65,7 +65,9 @@ func TestCheckStoreReplaysCallsToRenamedType(t *testing.T) {
 			check(counting.Start(ctx, n, "a", 1))
 			time.Sleep(time.Second)
 		})
-		for formerly, want := range map[string]string{"counter": "", "": "counter/undeclared/entity counting/workflow/step-0 tally/startup/type"} {
+		for formerly, want := range map[string]string{
+			"counter": "", "": "counter/undeclared/entity counting/workflow/step-0 tally/startup/type",
+		} {
 			renamed, _ := program("tally", formerly)
 			if got, _ := w.failures(w.Context(), renamed, holdfast.CheckOptions{}); got != want {
 				w.Errorf("Formerly %q: got the failures %q, want %q", formerly, got, want)

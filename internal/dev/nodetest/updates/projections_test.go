@@ -67,7 +67,9 @@ func newShop[E any](b *books, event E, price func(E) int, adjust ...func(*persis
 		Name: "invoices", Source: orders, View: projection.Idempotent(nil),
 		Handle: func(_ context.Context, _ projection.NoTx, e projection.Envelope[E]) error { return record("view ", e) },
 	})
-	reaction := projection.React("charge", orders, projection.FromNow(), func(_ context.Context, _ sharding.Router, e projection.Envelope[E]) error {
+	reaction := projection.React("charge", orders, projection.FromNow(), func(
+		_ context.Context, _ sharding.Router, e projection.Envelope[E],
+	) error {
 		return record("reaction ", e)
 	})
 	place := persistence.Handle(orders, "place", func(int, struct{}) ([]E, error) { return []E{event}, nil }, func(n int) int { return n })
@@ -138,7 +140,9 @@ func confirm(c *holdfasttest.Cluster, text string) {
 	for _, command := range commands {
 		changes, err := shape.ParseChanges(command[1])
 		check(c, err)
-		check(c, shapes.Update(c.Context(), c.Journal(), changes[0].Type, func(r *shapes.Record) bool { return r.Confirm(changes[0].Type, changes) }))
+		check(c, shapes.Update(c.Context(), c.Journal(), changes[0].Type, func(r *shapes.Record) bool {
+			return r.Confirm(changes[0].Type, changes)
+		}))
 	}
 }
 

@@ -20,8 +20,9 @@ type payment struct {
 
 var (
 	accounts = persistence.NewState[int]("account")
-	pay      = persistence.Update(accounts, "pay", func(n int, p payment) (int, error) { return n + p.Cents, nil }, func(n int) int { return n })
-	balance  = persistence.Query(accounts, "balance", func(n int, _ time.Time) (int, error) { return n, nil })
+	pay      = persistence.Update(accounts, "pay", func(n int, p payment) (int, error) { return n + p.Cents, nil },
+		func(n int) int { return n })
+	balance = persistence.Query(accounts, "balance", func(n int, _ time.Time) (int, error) { return n, nil })
 
 	bars   = sharding.NewType[int64]("progress")
 	report = sharding.Handle(bars, "report", func(n *int64, at int64) (int64, error) { *n = at; return at, nil })

@@ -150,7 +150,10 @@ func TestTroubleIsShownAndTextStaysText(t *testing.T) {
 	}
 
 	for selector, want := range map[string]string{
-		"#wrong-list": `<script>document.title`, "#wrong-summary": "no response from node-9", "#wrong-past": "The store is responding again", "#projections": "stuck: (details require a management token)", "#journal-pairs": "1.8 s", ".shards h3": "unassigned", ".members": "last seen 2.8 s ago",
+		"#wrong-list": `<script>document.title`, "#wrong-summary": "no response from node-9",
+		"#wrong-past":  "the store is responding again",
+		"#projections": "stuck: (details require a management token)", "#journal-pairs": "1.8 s",
+		".shards h3": "unassigned", ".members": "last seen 2.8 s ago",
 		"#facts": "420 ms", "#moves-table tr.open": "account/",
 	} {
 		if got := tab.Text(selector); !strings.Contains(got, want) {

@@ -73,5 +73,5 @@ function draw(level, word, summary) {
 
 const row = (name, value) => h("div", {}, h("dt", {}, name), h("dd", {}, value))
 const line = (p) => h("li", {}, h("time", { datetime: p.since }, day(p.since) + clock(p.since)), h("span", { class: "long" }, p.ended ? ms(Date.parse(p.ended) - Date.parse(p.since)) : "?"),
-  h("span", {}, p.ended && "Resolved: ", p.what, p.outcome && h("span", { class: "quiet" }, `. ${p.outcome[0].toUpperCase()}${p.outcome.slice(1)}.`)))
+  h("span", {}, p.ended && "Resolved: ", p.what, p.outcome && h("span", { class: "quiet" }, `; ${p.outcome}`)))
 const day = (at) => (date(at) === date(Date.now()) ? "" : date(at) + " ")

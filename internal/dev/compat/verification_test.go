@@ -25,7 +25,7 @@ import (
 	"github.com/holdfast-go/holdfast/persistence/journal/open"
 )
 
-// The size of TestDeploymentUnderTraffic. docs/internals/release-checks.md has the command for a measurement.
+// The size of TestDeploymentUnderTraffic. docs/reference/measurements.md has the command for a measurement.
 var (
 	shortMeters = flag.Int("meters", 300, "number of entities with 500 events")
 	longEvents  = flag.Int("long-events", 10_000, "number of events in each of five long histories")

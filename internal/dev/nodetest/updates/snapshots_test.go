@@ -203,6 +203,7 @@ func TestRevertCorrectsLongHistories(t *testing.T) {
 		}
 
 		fixed.want(c, "wrong", 1000) // the load does not wait
+		time.Sleep(time.Minute)
 		if !reports(c, problems.SnapshotsDiffer) {
 			c.Error("the mismatch is not reported")
 		}
@@ -232,10 +233,12 @@ func TestUpdateVerifiesEachEntityOnce(t *testing.T) {
 		c.Replace(0, next.Type)
 		began := time.Now()
 		readAll()
-		if got, limit := next.applied.Load(), 25_000+int64(5000*time.Since(began).Seconds()); got > limit {
+		if got, limit := next.applied.Load(), 5250+int64(1000*time.Since(began).Seconds()); got > limit { // a page may be early
 			c.Errorf("the first calls have replayed %d events, want at most %d", got, limit)
 		}
 
+		time.Sleep(90 * time.Second)
+		readAll() // keeps the entities in memory, where they wait for their verification
 		time.Sleep(time.Minute)
 		for _, version = range []string{"1", "2", "1"} {
 			c.Replace(0, next.Type)

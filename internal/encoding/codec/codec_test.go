@@ -46,7 +46,7 @@ func FuzzJSONIsReadLikeEncodingJSON(f *testing.F) {
 // The faster decoder must not apply a tag option that the encoder has ignored.
 func TestEmbedOptionKeepsValue(t *testing.T) {
 	type note struct {
-		Extra map[string]any `json:",embed"` //nolint:staticcheck // Go 1.26 does not know the option
+		Extra map[string]any `json:",embed"`
 	}
 	want := []note{{map[string]any{"a": "b"}}}
 	b, err := codec.MarshalValue(want)

@@ -1,4 +1,4 @@
-// Package readers makes a deletion of events wait for the views and reactions that only other members run. The deleting node
+// Package readers delays the deletion of events for the views and reactions that only other members run. The deleting node
 // cannot read their positions, so it asks one member that runs each of them.
 package readers
 

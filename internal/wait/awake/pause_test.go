@@ -65,8 +65,8 @@ func TestClockInStoppedProcess(t *testing.T) {
 		return paused
 	}
 
-	for _, ms := range []time.Duration{700, 900, 1001, 1100, 1500} {
-		pause, started, before := ms*time.Millisecond, time.Now(), readPaused()
+	for _, ms := range []int{700, 900, 1001, 1100, 1500} {
+		pause, started, before := time.Duration(ms)*time.Millisecond, time.Now(), readPaused()
 		time.Sleep(tick * 4 / 5)
 		check(t, cmd.Process.Signal(syscall.SIGSTOP))
 		_, err := syscall.Wait4(cmd.Process.Pid, nil, syscall.WUNTRACED, nil)

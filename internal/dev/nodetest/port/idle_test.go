@@ -32,11 +32,11 @@ func TestShortPausesKeepStates(t *testing.T) {
 	waittest.Until(t, "the shards are balanced", func() bool { return first.readMetric(`holdfast_shards\{.*"room"`) <= 6 })
 	enterRooms(first, "at the start")
 
-	for _, ms := range []time.Duration{700, 900, 1100, 1500} {
+	for _, ms := range []int{700, 900, 1100, 1500} {
 		for i, p := range nodes {
 			waittest.Until(t, "the session has been renewed", func() bool { return p.readMetric("holdfast_session_margin_seconds") >= 2 })
 			check(t, p.Signal(syscall.SIGSTOP))
-			time.Sleep(ms * time.Millisecond)
+			time.Sleep(time.Duration(ms) * time.Millisecond)
 			check(t, p.Signal(syscall.SIGCONT))
 			enterRooms(p, fmt.Sprintf("after node %d has paused for %d ms", i, ms))
 		}

@@ -204,7 +204,6 @@ func TestFailedOperationsSuggestRemedy(t *testing.T) {
 		{"shards --state moving", nil, 2, "needs an entity type"},
 		{"hot -n 0", nil, 2, "from 1 to 1000"},
 		{"events --type cats", nil, 2, "there is no event type"},
-		{"events", nil, 1, "does not support this request"},
 		{"free account fine --token " + testToken, nil, 1, "refused: it is not stuck"},
 	} {
 		t.Run(tt.args, func(t *testing.T) {

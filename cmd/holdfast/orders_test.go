@@ -220,6 +220,13 @@ func TestFailedOperationsSuggestRemedy(t *testing.T) {
 	}
 }
 
+func TestUnknownRouteSuggestsCauses(t *testing.T) {
+	code, _, errOut := play("members", "--url", startOperated(t, &fakeOperator{}, nil)+"/other")
+	if code != exitFailure || !strings.Contains(errOut, "does not support this request") {
+		t.Errorf("got exit code %d and %s, want the possible causes", code, errOut)
+	}
+}
+
 func TestLostResponseReportsUnknownOutcome(t *testing.T) {
 	for command, doubt := range map[string]bool{"rebalance": true, "rebalance --dry-run": false, "members": false} {
 		code, _, errOut := play(append(strings.Fields(command), "--url", "127.0.0.1:1", "--timeout", "2s")...)

@@ -17,7 +17,7 @@ import (
 
 // TestSequentialBranches passes unless TestStalledBranchFailsTest selects another way to wait.
 func TestSequentialBranches(t *testing.T) {
-	kind, inBubble := strings.CutSuffix(os.Getenv("HOLDFAST_TEST_WAIT"), " in a bubble")
+	kind, inBubble := strings.CutSuffix(os.Getenv("HOLDFAST_TEST_BRANCH_WAIT"), " in a bubble")
 	outside := make(chan struct{}, 1)
 	typ := workflow.New("batch", func(ctx context.Context, w *workflow.Run, _ int) (int, error) {
 		var mu sync.Mutex
@@ -65,7 +65,7 @@ func TestStalledBranchFailsTest(t *testing.T) {
 	for _, kind := range []string{"channel", "outside channel", "lock", "channel in a bubble", "lock in a bubble"} {
 		tests.Go(func() {
 			cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestSequentialBranches$", "-test.timeout=1m")
-			cmd.Env = append(os.Environ(), "HOLDFAST_TEST_WAIT="+kind)
+			cmd.Env = append(os.Environ(), "HOLDFAST_TEST_BRANCH_WAIT="+kind)
 			out, err := cmd.CombinedOutput()
 
 			before, _, reported := strings.Cut(string(out), "with Run.Await")

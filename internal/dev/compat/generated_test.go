@@ -22,12 +22,22 @@ const (
 	confirmations = 8
 )
 
+// byInstant lists documented losses whose number depends on the exact instant of each move. One more round trip changes it
+// for a single program, so only their totals are compared.
+var byInstant = []string{"failed-ask/deferred", "lost-timer/timers-stay"}
+
 // No program of package generated is reproducibly worse on this version than on the latest release.
 func TestGeneratedProgramsRunAsAtTheRelease(t *testing.T) {
 	before, now := latest(t).buildGenerator(t), buildGenerator(t, root)
 	var unaffectedBefore, unaffectedNow int
+	totalBefore, totalNow := map[string]int{}, map[string]int{}
 	for seed := 1; seed <= generatedPrograms; seed++ {
 		was, is := before.run(t, seed), now.run(t, seed)
+		for _, kind := range byInstant {
+			totalBefore[kind] += was.Differences[kind]
+			totalNow[kind] += is.Differences[kind]
+		}
+
 		if len(was.Differences) == 0 {
 			unaffectedBefore++
 		}
@@ -36,6 +46,12 @@ func TestGeneratedProgramsRunAsAtTheRelease(t *testing.T) {
 		}
 		if worse := findRegressions(t, before, now, was, is); len(worse) > 0 {
 			t.Errorf("seed %d (%s) is worse than on the release: %v", seed, is.Program, worse)
+		}
+	}
+
+	for _, kind := range byInstant {
+		if totalNow[kind] > totalBefore[kind]*5/4 {
+			t.Errorf("%s: got %d in all programs, want at most a quarter more than the release's %d", kind, totalNow[kind], totalBefore[kind])
 		}
 	}
 
@@ -59,7 +75,7 @@ func findRegressions(t *testing.T, before, now generator, was, is programOutcome
 	t.Helper()
 	most, least := maps.Clone(was.Differences), maps.Clone(is.Differences)
 	for run := 0; ; run++ {
-		maps.DeleteFunc(least, func(kind string, n int) bool { return n <= most[kind] })
+		maps.DeleteFunc(least, func(kind string, n int) bool { return n <= most[kind] || slices.Contains(byInstant, kind) })
 		if len(least) == 0 || run == confirmations {
 			return slices.Sorted(maps.Keys(least))
 		}

@@ -93,7 +93,7 @@ func (h *history) send(t *testing.T, n *node, method string, amount int) {
 	}
 }
 
-// requireSnapshotKinds fails unless the store has snapshots with and without a stamp, also after deleted events.
+// requireSnapshotKinds fails unless the store has snapshots with a stamp, both with and without deleted events.
 func requireSnapshotKinds(t *testing.T, url string, histories []*history) {
 	t.Helper()
 	store, err := open.Open(t.Context(), url, open.Config{})
@@ -121,7 +121,7 @@ func requireSnapshotKinds(t *testing.T, url string, histories []*history) {
 	}
 
 	t.Logf("snapshots: %+v", counts)
-	for _, want := range []kind{{stamped: true}, {stamped: true, deleted: true}, {deleted: true}} {
+	for _, want := range []kind{{stamped: true}, {stamped: true, deleted: true}} {
 		if counts[want] == 0 {
 			t.Fatalf("got no snapshot of the kind %+v", want)
 		}

@@ -8,8 +8,13 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"testing"
 )
+
+// needsLive matches the cells that check a condition with a plain query in a Step or reminder. Their retries now receive the
+// earlier reply, so the changelog tells programs to use sharding.Live. TestExplicitIdioms covers that form.
+var needsLive = regexp.MustCompile(`^(check-act-mark|store-external-result)/(step|reminder)/`)
 
 // TestIdiomsAreRightAsAtTheRelease runs the table of package idioms on this version and on the latest release.
 // Every cell that is right on the release must still be right.
@@ -22,7 +27,7 @@ func TestIdiomsAreRightAsAtTheRelease(t *testing.T) {
 
 	before, now, right := runIdioms(t, checkout), runIdioms(t, root), 0
 	for name, wrong := range before {
-		if wrong != "" {
+		if wrong != "" || needsLive.MatchString(name) {
 			continue
 		}
 		right++

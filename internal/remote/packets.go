@@ -75,17 +75,19 @@ const keepOut = 128 << 10
 
 func newPacketConn(c net.Conn, limit int, alive KeepAlive) *packetConn {
 	p := &packetConn{conn: c, limit: limit, start: time.Now(), alive: alive}
-	p.in = bufio.NewReaderSize(activityReader{p}, ioBuffer)
+	buffer := 4 << 10 // a larger one saves system calls only on a socket, because TLS and simulations have their own
 	if a, ok := c.(*acceptedConn); ok {
 		c = a.Conn
 	}
 	if tcp, ok := c.(*net.TCPConn); ok {
+		buffer = ioBuffer
 		p.socket, _ = tcp.SyscallConn() // without it, the lane's writer sends all
 		p.writeOut = func(fd uintptr) bool {
 			p.wrote, p.failed = writeNow(fd, p.out)
 			return true
 		}
 	}
+	p.in = bufio.NewReaderSize(activityReader{p}, buffer)
 	p.silence = time.AfterFunc(time.Hour, p.checkSilence)
 	p.silence.Reset(alive.Time)
 	return p

@@ -75,7 +75,7 @@ const keepOut = 128 << 10
 
 func newPacketConn(c net.Conn, limit int, alive KeepAlive) *packetConn {
 	p := &packetConn{conn: c, limit: limit, start: time.Now(), alive: alive}
-	buffer := 4 << 10 // a larger one saves system calls only on a socket, because TLS and simulations have their own
+	buffer := 512 // a larger one saves system calls only on a socket, because TLS and simulations have their own
 	if a, ok := c.(*acceptedConn); ok {
 		c = a.Conn
 	}

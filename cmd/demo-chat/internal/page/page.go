@@ -26,12 +26,7 @@ func Routes(m *http.ServeMux, peers []string) {
 }
 
 func file(policy, name, kind string) http.HandlerFunc {
-	body, err := files.ReadFile(name)
-	return func(w http.ResponseWriter, _ *http.Request) {
-		if err != nil { // not reached: it is embedded
-			http.Error(w, "the page is missing", http.StatusInternalServerError)
-			return
-		}
+	return func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()
 		h.Set("Content-Type", kind)
 		h.Set("Content-Security-Policy", policy)
@@ -39,6 +34,6 @@ func file(policy, name, kind string) http.HandlerFunc {
 		h.Set("Referrer-Policy", "no-referrer")
 		h.Set("Cross-Origin-Opener-Policy", "same-origin")
 		h.Set("Cache-Control", "no-cache") // nodes may run different versions
-		_, _ = w.Write(body)               // the client has gone when this fails
+		http.ServeFileFS(w, r, files, name)
 	}
 }

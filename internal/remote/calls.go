@@ -60,7 +60,7 @@ func (e *Endpoint) popKept(addr string) *lane {
 	}
 	delete(e.kept, addr)
 	c.idle.Stop()
-	if c.lane.over.Load() {
+	if c.lane.done.Err() != nil {
 		return nil
 	}
 	return c.lane

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -12,6 +13,8 @@ import (
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/holdfasttest"
 	"github.com/holdfast-go/holdfast/internal/dev/testutil/slowtest"
+	"github.com/holdfast-go/holdfast/internal/encoding/shape"
+	"github.com/holdfast-go/holdfast/internal/record/shapes"
 	"github.com/holdfast-go/holdfast/persistence"
 	"github.com/holdfast-go/holdfast/persistence/projection"
 	"github.com/holdfast-go/holdfast/sharding"
@@ -89,6 +92,75 @@ func TestRenewWithStuckView(t *testing.T) {
 	slowtest.Skip(t)
 	t.Run("on the entity's node", func(t *testing.T) { renewWithStuckView(t, 1) })
 	t.Run("on another node", func(t *testing.T) { renewWithStuckView(t, 2) })
+}
+
+// A deletion waits for the stopped view of another program, until that has caught up or its removal is confirmed. A program
+// that has the type removes its own view without a confirmation.
+func TestRenewWithStoppedView(t *testing.T) {
+	from := newList("from")
+	renew := addRenew(from.Type)
+	var handled atomic.Int64
+	newView := func(name string, count *atomic.Int64) sharding.Entity {
+		return projection.New(projection.Config[int, projection.NoTx]{
+			Name: name, Source: from.Type, View: projection.Idempotent(nil),
+			Handle: func(context.Context, projection.NoTx, projection.Envelope[int]) error {
+				count.Add(1)
+				return nil
+			},
+		})
+	}
+	caller, sales := sharding.Proxy(from.Type), newView("sales", &handled)
+
+	cfg := holdfasttest.Config{Runs: 1, Nodes: 2, Entities: []sharding.Entity{from.Type, newView("own", new(atomic.Int64))}}
+	holdfasttest.Run(t, cfg, func(c *holdfasttest.Cluster) {
+		send := func() error {
+			pass(time.Minute)
+			ctx, cancel := context.WithTimeout(c.Context(), 20*time.Second)
+			defer cancel()
+			_, err := renew.Ask(ctx, c, "till", struct{}{})
+			return err
+		}
+		const confirmation = "from/outside-reader:sales=-"
+		expectWait := func() {
+			if err := send(); sharding.CodeOf(err) != sharding.Unavailable || !strings.Contains(err.Error(), confirmation) {
+				c.Fatalf("got %v, want the code unavailable and %s", err, confirmation)
+			}
+		}
+		handled.Store(0)
+
+		c.Replace(1, caller)
+		c.Replace(0, from.Type)
+		from.mustAdd(c, "till", 1)
+		if err := send(); err != nil {
+			c.Fatalf("after the removal of the program's own view: %v", err)
+		}
+
+		c.Replace(1, caller, sales)
+		pass(time.Minute)
+		c.Replace(1, caller)
+		before := handled.Load()
+		from.mustAdd(c, "till", 2)
+		expectWait()
+
+		c.Replace(1, caller, sales)
+		if err := send(); err != nil {
+			c.Fatalf("after the view has returned: %v", err)
+		}
+		pass(time.Minute)
+		if got := handled.Load() - before; got != 2 {
+			c.Errorf("got %d further events in the view, want 2", got)
+		}
+
+		c.Replace(1, caller)
+		expectWait()
+		changes, err := shape.ParseChanges(confirmation)
+		if err == nil {
+			err = shapes.Update(c.Context(), c.Journal(), "from", func(r *shapes.Record) bool { return r.Confirm("from", changes) })
+		}
+		if err := errors.Join(err, send()); err != nil {
+			c.Errorf("after the confirmation: %v", err)
+		}
+	})
 }
 
 // renewWithStuckView runs the entity on the first node, and the view on the last.

@@ -1,16 +1,22 @@
 // Package readers delays the deletion of events for the views and reactions that only other members run. The deleting node
-// cannot read their positions, so it asks one member that runs each of them.
+// cannot read their positions, so it asks one member that runs each of them. The store lists those of other programs, so
+// that a deletion also waits while they are stopped.
 package readers
 
 import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/holdfast-go/holdfast/cluster/member"
+	"github.com/holdfast-go/holdfast/internal/encoding/shape"
+	"github.com/holdfast-go/holdfast/internal/record/shapes"
 	"github.com/holdfast-go/holdfast/internal/record/sweep"
 	"github.com/holdfast-go/holdfast/internal/remote"
+	"github.com/holdfast-go/holdfast/persistence/journal"
 )
 
 const (
@@ -27,12 +33,13 @@ type verdict struct {
 }
 
 // Connect connects sweeps to the other members in view. It must be called before the transport runs.
-func Connect(sweeps *sweep.Node, transport remote.Transport, view func() *member.View) {
-	sweeps.CheckOthersWith(func() (checks []sweep.Check) {
-		for _, m := range selectMembers(view().Members, transport.Self().ID) {
+func Connect(sweeps *sweep.Node, store journal.Arbiter, transport remote.Transport, view func() *member.View) {
+	sweeps.CheckOthersWith(func(ctx context.Context, d sweep.Deletion) (checks []sweep.Check, _ error) {
+		members := view().Members
+		for _, m := range selectMembers(members, transport.Self().ID) {
 			checks = append(checks, func(ctx context.Context, d sweep.Deletion) error { return ask(ctx, transport, m, d) })
 		}
-		return checks
+		return checks, checkStopped(ctx, store, members, d)
 	})
 
 	running := make(chan struct{}, maxChecks)
@@ -50,6 +57,28 @@ func Connect(sweeps *sweep.Node, transport remote.Transport, view func() *member
 			m.Reply(nil, errors.New("too many deletions are being checked"))
 		}
 	})
+}
+
+// checkStopped returns a *sweep.BehindError if no member runs one of the projections that the store lists for the events of d.
+func checkStopped(ctx context.Context, store journal.Arbiter, members []member.Member, d sweep.Deletion) error {
+	if d.SkipViews { // an erasure does not wait
+		return nil
+	}
+	record, err := shapes.Read(ctx, store, d.Slice.Type)
+	if err != nil {
+		return &sweep.BehindError{Projection: "list of the views and reactions", Err: err}
+	}
+
+	for _, name := range record.Readers {
+		isVersion := func(t member.Type) bool { return strings.HasPrefix(t.Name, sweep.DaemonPrefix+name+"/v") && !t.Calls }
+		runs := func(m member.Member) bool { return m.Status != member.Down && slices.ContainsFunc(m.Types, isVersion) }
+		if !slices.ContainsFunc(members, runs) {
+			removal := shape.Change{Type: d.Slice.Type, Value: shapes.Reader, Lost: []string{name}, Gained: []string{"-"}}
+			err := fmt.Errorf("no member runs it: start its program, or confirm its removal with: holdfast journal confirm STORE '%s'", removal)
+			return &sweep.BehindError{Projection: fmt.Sprintf("view or reaction %q", name), Err: err}
+		}
+	}
+	return nil
 }
 
 // selectMembers returns members that together run all projections that self lacks.

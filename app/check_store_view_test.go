@@ -67,4 +67,11 @@ func TestCheckStoreFindsMissingActiveView(t *testing.T) {
 	if got := check(1, 2); !strings.Contains(got, passed) {
 		t.Errorf("with both versions: got %q, want %q", got, passed)
 	}
+
+	if _, err := db.ExecContext(t.Context(), "ALTER TABLE holdfast_projection_active RENAME COLUMN version TO unreadable"); err != nil {
+		t.Fatal(err)
+	}
+	if got, want := check(2), "totals/unchecked/Version"; !strings.Contains(got, want) {
+		t.Errorf("with an unreadable table: got %q, want %q", got, want)
+	}
 }

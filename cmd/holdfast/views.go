@@ -129,6 +129,7 @@ func viewNotes(v *httpapi.ProjectionStatus) string {
 			fmt.Fprintf(&b, "\n%s\n", strings.Join(strings.Fields(s.Stuck), " "))
 		}
 		if s.StuckSeq > 0 {
+			b.WriteString("The view continues once that is resolved. To let it lose this event instead:\n")
 			fmt.Fprintf(&b, "  %s\n", cli.Command("holdfast views skip", viewName(v), s.StuckEntity, fmt.Sprint(s.StuckSeq)))
 		}
 	}

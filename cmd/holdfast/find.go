@@ -30,7 +30,7 @@ func localNode() (string, error) {
 			return "http://" + addr, nil
 		}
 	}
-	return "", fmt.Errorf("no node found on this machine: start one, for example with 'demo-bank dev', or set a node's management address with --url or HOLDFAST_URL")
+	return "", fmt.Errorf("no node found on this machine: start your program with 'dev', or set a node's management address with --url or HOLDFAST_URL")
 }
 
 // localToken returns the token of a demo that was started in this folder, "" if there is none.

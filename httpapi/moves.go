@@ -359,7 +359,9 @@ func (m *Moves) beginMove(key placement.Key, before, row placement.Shard) *Move 
 
 func (m *Moves) removeMove(mv *Move) {
 	if i := slices.Index(m.all, mv); i >= 0 {
-		m.all = slices.Delete(m.all, i, i+1)
+		// Shift the older moves, because it is usually the oldest that is removed.
+		copy(m.all[1:], m.all[:i])
+		m.all[0], m.all = nil, m.all[1:]
 	}
 	if m.latest[mv.key] == mv {
 		delete(m.latest, mv.key)

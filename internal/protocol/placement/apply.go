@@ -66,7 +66,7 @@ func (k OpKind) String() string {
 // Apply skips ops that are out of date. The next call to [Plan] proposes new ones if
 // needed.
 func (t *Table) Apply(index uint64, ops []Op, eligible func(member.NodeID) bool) []Change {
-	var out []Change
+	out := make([]Change, 0, len(ops))
 	for _, op := range ops {
 		tr := t.types[op.Key.Type]
 		if tr == nil || op.Key.Shard < 0 || op.Key.Shard >= len(tr.rows) {

@@ -51,15 +51,20 @@ func (e *entity) awaitProjections(ctx context.Context, c *sharding.Call) error {
 
 	d := e.deletionUpTo(e.seq)
 	d.CommandID = c.CommandID
+	var cause error
 	for backoff := (wait.Backoff{Min: 5 * time.Millisecond, Max: 200 * time.Millisecond}); ; {
 		err := e.typ.sweeps.CheckHandled(ctx, d)
+		if cause == nil || ctx.Err() == nil { // a check that ran out of time does not know the cause
+			cause = err
+		}
+
 		switch {
 		case err == nil:
 			return nil
 		case errors.Is(err, sweep.ErrOvertaken):
 			return sharding.Reject("later-events")
 		case !wait.Sleep(ctx, backoff.Next()):
-			return sharding.Errorf(sharding.Unavailable, "the command did not start, because it would delete events and %s", err.Error())
+			return sharding.Errorf(sharding.Unavailable, "the command did not start, because it would delete events and %s", cause.Error())
 		}
 	}
 }

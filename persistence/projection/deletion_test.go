@@ -94,9 +94,14 @@ func TestRenewWithStuckView(t *testing.T) {
 	t.Run("on another node", func(t *testing.T) { renewWithStuckView(t, 2) })
 }
 
-// A deletion waits for the stopped view of another program, until that has caught up or its removal is confirmed. A program
-// that has the type removes its own view without a confirmation.
+// A deletion waits for a stopped view that has run on a node without its type, until that view has caught up or its removal
+// is confirmed. The type's hosts remove their own view without a confirmation.
 func TestRenewWithStoppedView(t *testing.T) {
+	t.Run("proxy", func(t *testing.T) { renewWithStoppedView(t, false) })
+	t.Run("role", func(t *testing.T) { renewWithStoppedView(t, true) })
+}
+
+func renewWithStoppedView(t *testing.T, withRole bool) {
 	from := newList("from")
 	renew := addRenew(from.Type)
 	var handled atomic.Int64
@@ -110,8 +115,16 @@ func TestRenewWithStoppedView(t *testing.T) {
 		})
 	}
 	caller, sales := sharding.Proxy(from.Type), newView("sales", &handled)
+	if withRole {
+		from.Type.Role, caller = "core", from.Type
+	}
 
-	cfg := holdfasttest.Config{Runs: 1, Nodes: 2, Entities: []sharding.Entity{from.Type, newView("own", new(atomic.Int64))}}
+	cfg := holdfasttest.Config{Runs: 1, Nodes: 2, Entities: []sharding.Entity{from.Type}}
+	cfg.Configure = func(node int, c *holdfast.Config) {
+		if node == 0 {
+			c.Roles = []string{"core"}
+		}
+	}
 	holdfasttest.Run(t, cfg, func(c *holdfasttest.Cluster) {
 		send := func() error {
 			pass(time.Minute)
@@ -126,16 +139,28 @@ func TestRenewWithStoppedView(t *testing.T) {
 				c.Fatalf("got %v, want the code unavailable and %s", err, confirmation)
 			}
 		}
+		confirm := func() {
+			changes, err := shape.ParseChanges(confirmation)
+			if err == nil {
+				err = shapes.Update(c.Context(), c.Journal(), "from", func(r *shapes.Record) bool { return r.Confirm("from", changes) })
+			}
+			if err != nil {
+				c.Fatal(err)
+			}
+		}
 		handled.Store(0)
 
 		c.Replace(1, caller)
+		c.Replace(0, from.Type, newView("own", new(atomic.Int64)))
 		c.Replace(0, from.Type)
 		from.mustAdd(c, "till", 1)
 		if err := send(); err != nil {
-			c.Fatalf("after the removal of the program's own view: %v", err)
+			c.Fatalf("after the removal of the host's own view: %v", err)
 		}
 
 		c.Replace(1, caller, sales)
+		pass(time.Minute)
+		confirm() // too early, because the view is still running
 		pass(time.Minute)
 		c.Replace(1, caller)
 		before := handled.Load()
@@ -153,11 +178,8 @@ func TestRenewWithStoppedView(t *testing.T) {
 
 		c.Replace(1, caller)
 		expectWait()
-		changes, err := shape.ParseChanges(confirmation)
-		if err == nil {
-			err = shapes.Update(c.Context(), c.Journal(), "from", func(r *shapes.Record) bool { return r.Confirm("from", changes) })
-		}
-		if err := errors.Join(err, send()); err != nil {
+		confirm()
+		if err := send(); err != nil {
 			c.Errorf("after the confirmation: %v", err)
 		}
 	})

@@ -1,6 +1,6 @@
 // Package readers delays the deletion of events for the views and reactions that only other members run. The deleting node
-// cannot read their positions, so it asks one member that runs each of them. The store lists those of other programs, so
-// that a deletion also waits while they are stopped.
+// cannot read their positions, so it asks one member that runs each of them. The store lists those on nodes that do not host
+// their source, so that a deletion also waits while they are stopped.
 package readers
 
 import (
@@ -74,8 +74,8 @@ func checkStopped(ctx context.Context, store journal.Arbiter, members []member.M
 		runs := func(m member.Member) bool { return m.Status != member.Down && slices.ContainsFunc(m.Types, isVersion) }
 		if !slices.ContainsFunc(members, runs) {
 			removal := shape.Change{Type: d.Slice.Type, Value: shapes.Reader, Lost: []string{name}, Gained: []string{"-"}}
-			err := fmt.Errorf("no member runs it: start its program, or confirm its removal with: holdfast journal confirm STORE '%s'", removal)
-			return &sweep.BehindError{Projection: fmt.Sprintf("view or reaction %q", name), Err: err}
+			err := fmt.Errorf("start its nodes, or confirm its removal with: holdfast journal confirm STORE '%s'", removal)
+			return &sweep.BehindError{Projection: fmt.Sprintf("view or reaction %q, which no member runs,", name), Err: err}
 		}
 	}
 	return nil

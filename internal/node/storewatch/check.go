@@ -57,7 +57,7 @@ func (r *Release) reject(owner, subject string, why error) error {
 // type, a field, a reaction or a schedule was renamed, that lacks the active version of a view, or that could not read the
 // snapshots whose events have been deleted.
 //
-// It claims the release's types, stores confirmations, announcements and readers, and adds the records of all types to cache.
+// It claims the release's types, stores confirmations and announcements, and adds the records of all types to cache.
 func (s *Store) Check(ctx context.Context, r Release, cache *shapes.Cache) error {
 	if err := s.own(ctx, r); err != nil {
 		return err
@@ -65,10 +65,7 @@ func (s *Store) Check(ctx context.Context, r Release, cache *shapes.Cache) error
 	if err := s.checkViews(ctx, r); err != nil {
 		return err
 	}
-	if err := s.checkFields(ctx, r, cache); err != nil {
-		return err
-	}
-	return s.recordReaders(ctx, r)
+	return s.checkFields(ctx, r, cache)
 }
 
 // predictTimeout limits each check of Predict.

@@ -35,7 +35,7 @@ const (
 	reconnectWithin = 2 * time.Second
 )
 
-// Config configures a gateway. The zero value of a field selects its default.
+// Config configures a gateway. The zero value of a field selects its default, and no field may be negative.
 type Config struct {
 	// Tokens creates and verifies tokens. Required.
 	Tokens *token.Signer
@@ -89,9 +89,8 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// Validate reports all problems with c.
+// Validate reports the required fields that c lacks.
 func (c Config) Validate() error {
-	c = c.withDefaults()
 	var errs []error
 	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf("gateway: "+format, args...)) }
 	if c.Tokens == nil {
@@ -99,30 +98,6 @@ func (c Config) Validate() error {
 	}
 	if c.Store == nil {
 		bad("Config.Store is nil: give the journal")
-	}
-
-	for _, f := range []struct {
-		name string
-		v    int64
-	}{
-		{"MaxRooms", int64(c.MaxRooms)},
-		{"QueueMessages", int64(c.QueueMessages)},
-		{"Work", int64(c.Work)},
-		{"SocketRate.Burst", int64(c.SocketRate.Burst)},
-		{"NameRate.Burst", int64(c.NameRate.Burst)},
-		{"TokenTTL", int64(c.TokenTTL)},
-		{"PingEvery", int64(c.PingEvery)},
-		{"IdleTimeout", int64(c.IdleTimeout)},
-		{"WriteTimeout", int64(c.WriteTimeout)},
-		{"AskTimeout", int64(c.AskTimeout)},
-	} {
-		if f.v < 1 {
-			bad("Config.%s is %d: it must be positive, or 0 for the default", f.name, f.v)
-		}
-	}
-
-	if c.SocketRate.PerSecond <= 0 || c.NameRate.PerSecond <= 0 {
-		bad("Config.SocketRate and NameRate must have a positive PerSecond")
 	}
 	return errors.Join(errs...)
 }

@@ -116,7 +116,7 @@ func renewWithStoppedView(t *testing.T, withRole bool) {
 	}
 	caller, sales := sharding.Proxy(from.Type), newView("sales", &handled)
 	if withRole {
-		from.Type.Role, caller = "core", from.Type
+		from.Role, caller = "core", from.Type
 	}
 
 	cfg := holdfasttest.Config{Runs: 1, Nodes: 2, Entities: []sharding.Entity{from.Type}}

@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/holdfast-go/holdfast/internal/encoding/shape"
@@ -26,7 +27,7 @@ func (c *confirmCmd) Run(e *environment) error {
 	}
 
 	return withStore(e, c.Store, false, func(s open.Store) error {
-		// Check all types first, so that a misspelled one changes nothing.
+		// Check all names first, so that a misspelled one changes nothing.
 		for _, change := range changes {
 			record, err := shapes.Read(e.ctx, s, change.Type)
 			if err != nil && !errors.Is(err, shapes.ErrDamaged) {
@@ -34,6 +35,12 @@ func (c *confirmCmd) Run(e *environment) error {
 			}
 			if err == nil && len(record.Services) == 0 && record.StrictSince.IsZero() {
 				return usagef("%s has no recorded fields of type %q; nothing was changed", open.Name(c.Store), change.Type)
+			}
+
+			known := slices.Concat(record.Readers, record.Confirmed.Lost(shapes.Reader))
+			isUnknown := func(name string) bool { return !slices.Contains(known, name) }
+			if err == nil && change.Value == shapes.Reader && slices.ContainsFunc(change.Lost, isUnknown) {
+				return usagef("type %q waits for %q, and not for %q; nothing was changed", change.Type, record.Readers, change.Lost)
 			}
 		}
 

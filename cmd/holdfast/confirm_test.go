@@ -44,3 +44,35 @@ func TestJournalConfirm(t *testing.T) {
 		t.Errorf("got the exit code %d, %q and %v", code, out+errOut, check())
 	}
 }
+
+// A view's confirmation must have its exact name, and can be repeated.
+func TestJournalConfirmView(t *testing.T) {
+	url := open.FileURL(filepath.Join(t.TempDir(), "journal.db"))
+	store, err := open.Open(t.Context(), url, open.Config{Create: true})
+	mustSucceed(t, err)
+	defer func() { mustSucceed(t, store.Close()) }()
+	mustSucceed(t, shapes.Update(t.Context(), store, "order", func(r *shapes.Record) bool {
+		r.Readers = []string{"report"}
+		return r.Announce(nil, time.Now())
+	}))
+
+	for _, step := range []struct {
+		name          string
+		code, readers int
+	}{
+		{"reprot", exitUsage, 1},
+		{"report/v1", exitUsage, 1},
+		{"report", 0, 0},
+		{"report", 0, 0},
+	} {
+		code, _, errOut := play("journal", "confirm", url, "order/outside-reader:"+step.name+"=-")
+		record, err := shapes.Read(t.Context(), store, "order")
+		mustSucceed(t, err)
+		if code != step.code || len(record.Readers) != step.readers {
+			t.Errorf("%s: got the exit code %d and readers %q, want %d and %d", step.name, code, record.Readers, step.code, step.readers)
+		}
+		if code != 0 && !strings.Contains(errOut, `waits for ["report"]`) {
+			t.Errorf("%s: got %q, want the correct name", step.name, errOut)
+		}
+	}
+}

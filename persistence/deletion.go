@@ -23,6 +23,8 @@ const (
 	checkTimeout = time.Second
 	// retentionBackoff is how long KeepEvents skips a slice after a check has failed.
 	retentionBackoff = 10 * time.Second
+	// stoppedWarningEvery is the shortest interval between a type's warnings that KeepEvents waits for a stopped projection.
+	stoppedWarningEvery = time.Minute
 )
 
 // delayedTail is a store whose slices may lack recent events, such as DynamoDB.
@@ -85,8 +87,9 @@ func (e *entity) warnOfErasure(ctx context.Context, c *sharding.Call) {
 
 // retentionPauses limits the cost of KeepEvents while a projection is behind, or its database is unavailable.
 type retentionPauses struct {
-	mu    sync.Mutex
-	until [journal.Slices]time.Time
+	mu       sync.Mutex
+	until    [journal.Slices]time.Time
+	warnedAt time.Time
 }
 
 // mayDropEvents reports whether all projections are known to have handled the entity's events up to last.
@@ -105,15 +108,22 @@ func (e *entity) mayDropEvents(ctx context.Context, last uint64, now time.Time) 
 	if err == nil {
 		return true
 	}
-	e.typ.log.DebugContext(ctx, "old events are kept for a projection", slog.String("entity_type", e.typ.name), slog.Any("error", err))
 
 	// A timeout pauses all slices, so that an unresponsive database delays only few commands.
 	pauses.mu.Lock()
-	defer pauses.mu.Unlock()
 	for i := range pauses.until {
 		if i == d.Slice.Index || ctx.Err() != nil {
 			pauses.until[i] = now.Add(retentionBackoff)
 		}
 	}
+
+	// A running projection reports its own problems, but a stopped one cannot.
+	level := slog.LevelDebug
+	if errors.Is(err, sweep.ErrStopped) && now.Sub(pauses.warnedAt) >= stoppedWarningEvery {
+		level, pauses.warnedAt = slog.LevelWarn, now
+	}
+	pauses.mu.Unlock()
+
+	e.typ.log.Log(ctx, level, "old events are kept for a view or reaction", slog.String("entity_type", e.typ.name), slog.Any("error", err))
 	return false
 }

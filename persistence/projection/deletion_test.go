@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/holdfast-go/holdfast"
 	"github.com/holdfast-go/holdfast/holdfasttest"
+	"github.com/holdfast-go/holdfast/internal/dev/testutil/logtest"
 	"github.com/holdfast-go/holdfast/internal/dev/testutil/slowtest"
 	"github.com/holdfast-go/holdfast/internal/encoding/shape"
 	"github.com/holdfast-go/holdfast/internal/record/shapes"
@@ -181,6 +183,54 @@ func renewWithStoppedView(t *testing.T, withRole bool) {
 		confirm()
 		if err := send(); err != nil {
 			c.Errorf("after the confirmation: %v", err)
+		}
+	})
+}
+
+// KeepEvents deletes nothing that a stopped view needs, and warns once a minute with the command that ends the wait.
+func TestKeepEventsWithStoppedView(t *testing.T) {
+	from := newList("from")
+	from.KeepEvents, from.SnapshotEvery = time.Second, 2
+	var handled sync.Map
+	caller := sharding.Proxy(from.Type)
+	sales := projection.New(projection.Config[int, projection.NoTx]{
+		Name: "sales", Source: from.Type, View: projection.Idempotent(nil),
+		Handle: func(_ context.Context, _ projection.NoTx, e projection.Envelope[int]) error {
+			handled.Store(e.Seq, true)
+			return nil
+		},
+	})
+
+	var log logtest.Buffer
+	cfg := holdfasttest.Config{Runs: 1, Nodes: 2, Entities: []sharding.Entity{from.Type}, Logger: slog.New(slog.NewTextHandler(&log, nil))}
+	holdfasttest.Run(t, cfg, func(c *holdfasttest.Cluster) {
+		const events = 18
+		addEvents := func() (warnings int) { // takes 90 s
+			start := len(log.String())
+			for range events {
+				from.mustAdd(c, "till", 1)
+				pass(5 * time.Second)
+			}
+			return strings.Count(log.String()[start:], "from/outside-reader:sales=-")
+		}
+		handled.Clear()
+
+		c.Replace(1, caller, sales)
+		if warnings := addEvents(); warnings != 0 {
+			c.Errorf("got %d warnings while the view is running, want none", warnings)
+		}
+
+		c.Replace(1, caller)
+		if warnings := addEvents(); warnings != 2 {
+			c.Errorf("got %d warnings while the view is stopped, want 2", warnings)
+		}
+
+		c.Replace(1, caller, sales)
+		pass(time.Minute)
+		for seq := range uint64(2 * events) {
+			if _, ok := handled.Load(seq + 1); !ok {
+				c.Errorf("the view lacks event %d", seq+1)
+			}
 		}
 	})
 }

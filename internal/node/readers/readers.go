@@ -74,7 +74,7 @@ func checkStopped(ctx context.Context, store journal.Arbiter, members []member.M
 		runs := func(m member.Member) bool { return m.Status != member.Down && slices.ContainsFunc(m.Types, isVersion) }
 		if !slices.ContainsFunc(members, runs) {
 			removal := shape.Change{Type: d.Slice.Type, Value: shapes.Reader, Lost: []string{name}, Gained: []string{"-"}}
-			err := fmt.Errorf("start its nodes, or confirm its removal with: holdfast journal confirm STORE '%s'", removal)
+			err := fmt.Errorf("%w with: holdfast journal confirm STORE '%s'", sweep.ErrStopped, removal)
 			return &sweep.BehindError{Projection: fmt.Sprintf("view or reaction %q, which no member runs,", name), Err: err}
 		}
 	}

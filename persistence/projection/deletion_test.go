@@ -187,7 +187,7 @@ func renewWithStoppedView(t *testing.T, withRole bool) {
 	})
 }
 
-// KeepEvents deletes nothing that a stopped view needs, and warns once a minute with the command that ends the wait.
+// KeepEvents deletes nothing that a stopped view needs, and warns once a minute with the command that confirms its removal.
 func TestKeepEventsWithStoppedView(t *testing.T) {
 	from := newList("from")
 	from.KeepEvents, from.SnapshotEvery = time.Second, 2

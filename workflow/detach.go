@@ -22,16 +22,17 @@ import (
 //	                        ├─ loaded on another node ─> leaves as in a move, and sends its records there
 //	                        └─ another run has written ─> stops
 //
-// The open record of a Step identifies the run that executes it. A newly loaded entity waits briefly for
-// that run only if its node is still alive, so recovery from a crash is not delayed.
+// The open record of a Step identifies the run that executes it. A newly loaded entity waits for that run
+// only while its node is alive, so recovery from a crash is not delayed.
 
 const (
 	// probeNumber is the Number of a report that only looks for the entity.
 	probeNumber = -1
-	// predecessorFor is how long an entity waits for the next call of a detached run.
-	predecessorFor = heartbeatEvery + 2*heartbeatTimeout
 	// detachedFor is how long a detached run continues without contact to the owner of its shard.
 	detachedFor = time.Minute
+	// predecessorFor is how long an entity waits for the next call of a detached run. It outlasts the run's own
+	// limit, because an overloaded node or a slow store can keep many calls from reaching the entity.
+	predecessorFor = detachedFor + heartbeatEvery + 2*heartbeatTimeout
 )
 
 // detachedRuns holds the runs of a node that an entity can attach to, by workflow ID.
@@ -219,9 +220,9 @@ func (r *runner) attachRun(h *history.History) {
 }
 
 // expectsPredecessor reports whether a detached run may still send records, so that nothing else may write.
+// Once h shows that none can, the entity stops waiting.
 func (r *runner) expectsPredecessor(h *history.History) bool {
-	left := time.Until(r.expectUntil)
-	if r.activation.Alive != nil && left > 0 {
+	if r.activation.Alive != nil && time.Now().Before(r.expectUntil) {
 		for _, node := range h.Executors() {
 			if !r.activation.Alive(node) {
 				continue
@@ -229,7 +230,7 @@ func (r *runner) expectsPredecessor(h *history.History) bool {
 			if r.expectTimer != nil {
 				r.expectTimer.Stop()
 			}
-			r.expectTimer = r.hosted.wakeAfter(&r.activation, left)
+			r.expectTimer = r.hosted.wakeAfter(&r.activation, heartbeatEvery) // the node may fail in the meantime
 			return true
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/holdfast-go/holdfast/holdfasttest"
 	"github.com/holdfast-go/holdfast/internal/dev/testutil/slowtest"
 	"github.com/holdfast-go/holdfast/internal/protocol/placement"
+	"github.com/holdfast-go/holdfast/internal/testkit/waittest"
 	"github.com/holdfast-go/holdfast/sharding"
 	"github.com/holdfast-go/holdfast/workflow"
 )
@@ -63,6 +64,56 @@ func TestStepInOutage(t *testing.T) {
 				})
 			})
 		}
+	}
+}
+
+// TestUnstoredResultAfterMove moves a shard while the result of a step cannot be stored. The old owner then cannot
+// reach the new one, as when that is overloaded or waits for a slow store.
+func TestUnstoredResultAfterMove(t *testing.T) {
+	tests := []struct {
+		name string
+		// then runs 30 seconds after the new owner has loaded the workflow.
+		then        func(w *world)
+		wantAttempt int
+		wantWithin  time.Duration
+	}{
+		{"contact is restored", func(w *world) { w.Net.Heal() }, 1, 10 * time.Second},
+		{"old owner crashes", func(w *world) { w.Kill(w.Nodes[1]) }, 2, 5 * time.Second},
+		{"contact is lost for good", func(*world) {}, 2, 45 * time.Second},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				var seen attempts
+				var s surroundings
+				f := oneStep(func(ctx context.Context) (int, error) {
+					n := seen.begin(ctx)
+					if n == 1 {
+						s.hangsUntil.Store(time.Now().Add(20 * time.Second).UnixNano())
+					}
+					return n, nil
+				})
+				w := newWorld(t, 3, nil, surrounded{f, &s})
+				w.moveTo(1)
+				mustStart(t.Context(), t, f, w.client, "x", 0)
+				pause(t.Context(), time.Second)
+
+				k := placement.Key{Type: "long"}
+				w.Move(k, w.Nodes[2])
+				waittest.Until(t, "the shard has moved", func() bool { return w.Owner(k) == w.Nodes[2] })
+				w.Net.Cut(w.Nodes[1].Self(), w.Nodes[2].Self())
+				must[workflow.Status](t)(f.Status(within(t, time.Minute), w.client, "x")) // loads the entity
+				pause(t.Context(), 30*time.Second)
+				if n := len(seen.spans()); n != 1 {
+					t.Fatalf("got %d attempts while the old owner has the result, want 1", n)
+				}
+
+				tt.then(w)
+				if got, err := f.Wait(within(t, tt.wantWithin), w.client, "x"); got != tt.wantAttempt || err != nil {
+					t.Errorf("got attempt %d, %v, want %d", got, err, tt.wantAttempt)
+				}
+			})
+		})
 	}
 }
 

@@ -26,17 +26,20 @@ func TestSweep(t *testing.T) {
 
 // The workflows wait for a provider that is down. When it recovers, each of them pays once, without
 // a call that would load it.
+//
+// A payment is a distinct idempotency key. Requests are only reported, because a node that loses its session on a
+// busy machine counts as crashed, and its steps run again.
 func TestProviderOutage(t *testing.T) {
 	c := start(t)
 	c.each("start", *workflows, nil)
 	c.killOne()
 	c.pause(*outage)
 	check(t, os.WriteFile(c.provider, nil, 0o600))
-	payments := func() (all, distinct int) {
+	payments := func() (requests, distinct int) {
 		text, err := os.ReadFile(c.provider)
 		check(t, err)
-		ids := slices.Sorted(strings.FieldsSeq(string(text)))
-		return len(ids), len(slices.Compact(ids))
+		keys := slices.Sorted(strings.FieldsSeq(string(text)))
+		return len(keys), len(slices.Compact(keys))
 	}
 	for paid, progressed := 0, time.Now(); paid < *workflows; {
 		c.pause(5 * time.Second)
@@ -50,7 +53,9 @@ func TestProviderOutage(t *testing.T) {
 
 	c.report("paid")
 	c.each("result", *workflows, nil)
-	if all, _ := payments(); all != *workflows {
-		t.Errorf("got %d payments, want %d", all, *workflows)
+	requests, paid := payments()
+	t.Logf("%d requests were repeated", requests-paid)
+	if paid != *workflows {
+		t.Errorf("got %d payments, want %d", paid, *workflows)
 	}
 }

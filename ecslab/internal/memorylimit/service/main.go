@@ -28,12 +28,13 @@ type flags struct {
 // notes returns the state of an account.
 func notes(id string) string { return id + strings.Repeat("x", stateBytes-len(id)) }
 
-func pay(provider, id string) error {
+// pay sends a request with an idempotency key to the provider.
+func pay(provider, key string) error {
 	f, err := os.OpenFile(provider, os.O_APPEND|os.O_WRONLY, 0)
 	if err != nil {
 		return err
 	}
-	_, err = fmt.Fprintln(f, id)
+	_, err = fmt.Fprintln(f, key)
 	return errors.Join(err, f.Close())
 }
 
@@ -43,7 +44,7 @@ func main() {
 	fill := persistence.Update(accounts, "fill", func(_, id string) (string, error) { return notes(id), nil }, func(s string) int { return len(s) })
 	intact := persistence.Query(accounts, "intact", func(s, id string) (bool, error) { return s == notes(id), nil })
 	payments := workflow.New("payment", func(ctx context.Context, w *workflow.Run, id string) (string, error) {
-		return workflow.Step(ctx, w, "pay", func(context.Context) (string, error) { return id, pay(f.Provider, id) })
+		return workflow.Step(ctx, w, "pay", func(ctx context.Context) (string, error) { return id, pay(f.Provider, sharding.Key(ctx)) })
 	})
 	routes := func(n *holdfast.Node) http.Handler {
 		mux := http.NewServeMux()

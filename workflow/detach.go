@@ -220,11 +220,10 @@ func (r *runner) attachRun(h *history.History) {
 }
 
 // expectsPredecessor reports whether a detached run may still send records, so that nothing else may write.
-// Once h shows that none can, the entity stops waiting.
 func (r *runner) expectsPredecessor(h *history.History) bool {
 	if r.activation.Alive != nil && time.Now().Before(r.expectUntil) {
-		for _, node := range h.Executors() {
-			if !r.activation.Alive(node) {
+		for run, node := range h.Executors() {
+			if _, local := r.hosted.runs.Load(run); !r.activation.Alive(node) || (node == r.activation.Node && !local) {
 				continue
 			}
 			if r.expectTimer != nil {

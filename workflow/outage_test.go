@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/holdfast-go/holdfast"
+	"github.com/holdfast-go/holdfast/cluster/member"
 	"github.com/holdfast-go/holdfast/holdfasttest"
 	"github.com/holdfast-go/holdfast/internal/dev/testutil/slowtest"
 	"github.com/holdfast-go/holdfast/internal/protocol/placement"
@@ -115,6 +116,61 @@ func TestUnstoredResultAfterMove(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestStoppedRunIsNotAwaited loads a workflow whose history names a run that has stopped, on a node that is alive.
+func TestStoppedRunIsNotAwaited(t *testing.T) {
+	t.Run("it has blocked", func(t *testing.T) {
+		bubble(t, func(t *testing.T) {
+			var seen attempts
+			limit := workflow.NewLimit("slots", func(string) int { return 1 })
+			f := oneStep(func(ctx context.Context) (int, error) {
+				if seen.begin(ctx) == 1 {
+					return 0, errPlanned
+				}
+				return 7, nil
+			}, workflow.Attempts(1), limit.For("all"))
+			w := newWorld(t, 3, nil, f, limit)
+			w.moveTo(1)
+			mustStart(t.Context(), t, f, w.client, "x", 0)
+			awaitStage(t, f, w.client, "x", workflow.Blocked)
+
+			// The next run waits for a slot, so it writes nothing before the move.
+			must[any](t)(nil, limit.SetSize(t.Context(), w.client, "all", 0))
+			must[any](t)(nil, f.Retry(t.Context(), w.client, "x"))
+			pause(t.Context(), time.Second)
+			w.moveTo(2)
+			must[any](t)(nil, limit.SetSize(t.Context(), w.client, "all", 1))
+			if got, err := f.Wait(within(t, 3*time.Second), w.client, "x"); got != 7 || err != nil {
+				t.Errorf("got %d, %v, want 7", got, err)
+			}
+		})
+	})
+
+	t.Run("it has given up on this node", func(t *testing.T) {
+		bubble(t, func(t *testing.T) {
+			f := oneStep(func(ctx context.Context) (int, error) {
+				if workflow.Attempt(ctx) == 1 {
+					return 0, work(ctx, time.Hour)
+				}
+				return 7, nil
+			})
+			w := newWorld(t, 1, nil, f)
+			mustStart(t.Context(), t, f, w.client, "x", 0)
+			pause(t.Context(), time.Second)
+
+			// The shard has no owner for longer than the run keeps trying, and then the cluster forms again.
+			w.SetStatus(w.client.Self(), member.Joining)
+			w.Expire(w.client)
+			pause(t.Context(), 2*time.Minute)
+			w.NextGeneration(func() {})
+			w.SetStatus(w.client.Self(), member.Up)
+			w.Place()
+			if got, err := f.Wait(within(t, 3*time.Second), w.client, "x"); got != 7 || err != nil {
+				t.Errorf("got %d, %v, want 7", got, err)
+			}
+		})
+	})
 }
 
 // TestStepsOnSurvivor crashes one of two nodes, after which the other one starts a new generation.

@@ -69,8 +69,8 @@ func (h *History) Executors() map[string]string {
 	if len(h.Steps) == 0 || h.End != nil || h.Block != nil {
 		return nil
 	}
-	nodes := map[string]string{}
-	for _, r := range h.Places() {
+	nodes, recent := map[string]string{}, History{Steps: h.Steps[h.BeforeBlock:]}
+	for _, r := range recent.Places() {
 		if t := r.Tries(); t.Run != "" {
 			nodes[t.Run] = t.Node
 		}

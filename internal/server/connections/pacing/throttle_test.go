@@ -12,6 +12,7 @@ func TestThrottleShortensRounds(t *testing.T) {
 		n := newNode(t, true, conditions{criticalAt, 100, 2})
 		var longest time.Duration
 		n.awaitRound = func() {
+			synctest.Wait() // otherwise some requests of this round would count toward the next
 			d := time.Millisecond + time.Duration(n.started.Swap(0))*cost
 			longest = max(longest, d)
 			time.Sleep(d)

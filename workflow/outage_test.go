@@ -118,7 +118,7 @@ func TestUnstoredResultAfterMove(t *testing.T) {
 	}
 }
 
-// TestStoppedRunIsNotAwaited loads a workflow whose history names a run that has stopped, on a node that is alive.
+// TestStoppedRunIsNotAwaited loads a workflow whose history refers to a stopped run on a node that is alive.
 func TestStoppedRunIsNotAwaited(t *testing.T) {
 	t.Run("it has blocked", func(t *testing.T) {
 		bubble(t, func(t *testing.T) {

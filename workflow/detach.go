@@ -30,9 +30,9 @@ const (
 	probeNumber = -1
 	// detachedFor is how long a detached run continues without contact to the owner of its shard.
 	detachedFor = time.Minute
-	// predecessorFor is how long an entity waits for the next call of a detached run. It outlasts the run's own
-	// limit, because an overloaded node or a slow store can keep many calls from reaching the entity.
-	predecessorFor = detachedFor + heartbeatEvery + 2*heartbeatTimeout
+	// predecessorFor is how long an entity waits for the next call of a detached run. An overloaded node or a slow
+	// store can keep several calls from reaching the entity, so it waits as long as for a handed-over attempt.
+	predecessorFor = remoteTimeout
 )
 
 // detachedRuns holds the runs of a node that an entity can attach to, by workflow ID.

@@ -73,14 +73,14 @@ func TestStepInOutage(t *testing.T) {
 func TestUnstoredResultAfterMove(t *testing.T) {
 	tests := []struct {
 		name string
-		// then runs 30 seconds after the new owner has loaded the workflow.
+		// then runs 10 seconds after the new owner has loaded the workflow.
 		then        func(w *world)
 		wantAttempt int
 		wantWithin  time.Duration
 	}{
 		{"contact is restored", func(w *world) { w.Net.Heal() }, 1, 10 * time.Second},
-		{"old owner crashes", func(w *world) { w.Kill(w.Nodes[1]) }, 2, 5 * time.Second},
-		{"contact is lost for good", func(*world) {}, 2, 45 * time.Second},
+		{"old owner crashes", func(w *world) { w.Kill(w.Nodes[1]) }, 2, 3 * time.Second},
+		{"contact is lost for good", func(*world) {}, 2, 10 * time.Second},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -104,7 +104,7 @@ func TestUnstoredResultAfterMove(t *testing.T) {
 				waittest.Until(t, "the shard has moved", func() bool { return w.Owner(k) == w.Nodes[2] })
 				w.Net.Cut(w.Nodes[1].Self(), w.Nodes[2].Self())
 				must[workflow.Status](t)(f.Status(within(t, time.Minute), w.client, "x")) // loads the entity
-				pause(t.Context(), 30*time.Second)
+				pause(t.Context(), 10*time.Second)
 				if n := len(seen.spans()); n != 1 {
 					t.Fatalf("got %d attempts while the old owner has the result, want 1", n)
 				}
